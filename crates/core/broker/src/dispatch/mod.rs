@@ -104,7 +104,7 @@ pub struct Dispatch {
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,
     /// Queues that have got a message together with many others: see [`visits`].
-    crowd: VecDeque<QueueId>,
+    crowd: visits::Crowd,
     /// The [work](crate::work) of this step so far.
     spent: u64,
     /// Queues whose deliveries must be [charged](memory) again.
@@ -157,7 +157,7 @@ impl Dispatch {
             sessions: IdMap::default(),
             dismissals: Dismissals::default(),
             dirty: VecDeque::new(),
-            crowd: VecDeque::new(),
+            crowd: visits::Crowd::default(),
             spent: 0,
             uncounted: Vec::new(),
             stalled: Vec::new(),

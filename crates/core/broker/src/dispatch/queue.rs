@@ -62,8 +62,6 @@ pub(super) struct QueueDispatch {
     pub is_stalled: bool,
     /// Whether it is in [`Dispatch::dirty`](super::Dispatch).
     pub is_dirty: bool,
-    /// It waits for a visit in the [crowd](super::visits).
-    pub is_in_crowd: bool,
     /// Whether it is in [`Dispatch::backlogged`](super::Dispatch).
     pub waits_for_removals: bool,
     /// What it waited for can be read in this step, and perhaps not in the next one.

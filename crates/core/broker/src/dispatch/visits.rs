@@ -3,16 +3,39 @@
 //! Queues with work wait in two lines, each with its own budget. A message for thousands of queues puts them into the
 //! second line, the *crowd*, so that the queue of another client does not wait behind them.
 
+use std::collections::VecDeque;
+
 use super::Dispatch;
 use super::delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
 use crate::command_batch::{Destination, MessageHead};
 use crate::event::{Effects, Records};
 use crate::id::{Millis, QueueId};
+use crate::map::IdMap;
 use crate::shard_state::ShardState;
 use crate::work::{TURN, cost};
 
 /// The receivers whose sockets one turn can write to. More are a crowd.
 pub(super) const RECEIVERS_MAX: usize = (TURN / cost::WRITE) as usize;
+
+/// A line that has each queue at most once. Joining it does not read the queue, which is rarely in the processor's
+/// cache.
+#[derive(Default)]
+pub(super) struct Crowd {
+    line: VecDeque<QueueId>,
+    members: IdMap<QueueId, ()>,
+}
+
+impl Crowd {
+    pub fn is_empty(&self) -> bool {
+        self.line.is_empty()
+    }
+
+    fn pop(&mut self) -> Option<QueueId> {
+        let id = self.line.pop_front()?;
+        self.members.remove(&id);
+        Some(id)
+    }
+}
 
 impl Dispatch {
     /// Schedules the queues that a log entry with these messages has changed.
@@ -28,11 +51,12 @@ impl Dispatch {
             }
         }
         for id in queues {
-            if let Some((queue, _)) = Self::queue(&mut self.queues, *id, state)
-                && !queue.is_dirty
-                && !std::mem::replace(&mut queue.is_in_crowd, true)
+            if !self.queues.contains_key(id) && Self::queue(&mut self.queues, *id, state).is_none()
             {
-                self.crowd.push_back(*id);
+                continue;
+            }
+            if self.crowd.members.insert(*id, ()).is_none() {
+                self.crowd.line.push_back(*id);
             }
         }
     }
@@ -78,13 +102,10 @@ impl Dispatch {
         let (end, mut bytes_left) = (self.spent + TURN / 2, DELIVERED_BYTES_MAX);
         while self.spent < end
             && bytes_left > 0
-            && let Some(id) = self.crowd.pop_front()
+            && let Some(id) = self.crowd.pop()
         {
-            if let Some(queue) = self.queues.get_mut(&id) {
-                queue.is_in_crowd = false;
-                if !queue.is_dirty {
-                    self.deliver_step(id, state, now, records, &mut bytes_left, effects);
-                }
+            if self.queues.get(&id).is_some_and(|queue| !queue.is_dirty) {
+                self.deliver_step(id, state, now, records, &mut bytes_left, effects);
             }
         }
     }
