@@ -24,6 +24,7 @@
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod accepting;
+mod announcing;
 pub(crate) mod background_job;
 mod changes;
 mod containment;

@@ -66,9 +66,12 @@ impl Replica {
     }
 
     pub fn is_handing_over(&self) -> bool {
-        self.leadership
-            .as_ref()
-            .is_some_and(|l| l.handover.is_some())
+        self.handover_reason().is_some()
+    }
+
+    /// `None` unless this member is handing over.
+    pub fn handover_reason(&self) -> Option<ElectionReason> {
+        Some(self.leadership.as_ref()?.handover.as_ref()?.reason)
     }
 
     /// Prepares an orderly stop: a leader hands over if it can, and no member campaigns again.

@@ -17,6 +17,18 @@ impl EngineMember {
         !self.is_ending && matches!(standing, Standing::Leads { may_decide, .. } if may_decide)
     }
 
+    pub(super) fn continues_lead(&self) -> bool {
+        match self.replica.standing(self.boot) {
+            // If it may decide again, the handover has failed.
+            Standing::Leads { may_decide, .. } => !(may_decide && self.is_ending),
+            Standing::Follows { .. }
+            | Standing::MayBegin
+            | Standing::MustCease
+            | Standing::Removed
+            | Standing::MustJoinAnew(_) => false,
+        }
+    }
+
     pub fn propose(
         &mut self,
         entry: LogEntry,
@@ -70,16 +82,7 @@ impl BrokerEngine {
     pub(super) fn drive_leader(&mut self) -> Option<LeadChange> {
         let member = member_of(&mut self.member);
         let own_entries = member.replica.take_own_entries();
-        let continues = match member.replica.standing(member.boot) {
-            // If it may decide again, the handover has failed.
-            Standing::Leads { may_decide, .. } => !(may_decide && member.is_ending),
-            Standing::Follows { .. }
-            | Standing::MayBegin
-            | Standing::MustCease
-            | Standing::Removed
-            | Standing::MustJoinAnew(_) => false,
-        };
-        if !continues {
+        if !member.continues_lead() {
             member.replica.lead_ended();
             member.leads = false;
             member.is_ending = false;

@@ -26,7 +26,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use broker::id::Millis;
-use cluster::{BadPeerMessage, MemberNumber, Outgoing, Replica, Standing};
+use cluster::{BadPeerMessage, ElectionReason, MemberNumber, Outgoing, Replica, Standing};
 use gateway::event_loop::Engine;
 use store::Store;
 
@@ -161,20 +161,41 @@ impl BrokerEngine {
         if self.member.is_none() && !self.waits {
             return Ok(None);
         }
-        let must_step = self.complete()?;
-        let Some(member) = &mut self.member else {
+        self.advance_replica(boot)?;
+        let Some(member) = &self.member else {
             return Ok(None);
         };
-        member.boot = boot;
-        member.has_work |= must_step;
-        member.has_loaded |= must_step;
-        member.replica.advance(boot, &mut self.records.store);
         let change = match member.leads {
             true => self.drive_leader(),
             false => self.drive_follower(now)?,
         };
         self.records.store.commit_in_background();
         Ok(change)
+    }
+
+    /// Advances a handover. Returns its reason if the next [`BrokerEngine::drive`] with this `boot` ends the lead.
+    /// Until then the node keeps its sessions, and no peer has been told, so the lease still holds.
+    pub fn advance_handover(
+        &mut self,
+        boot: Duration,
+    ) -> Result<Option<ElectionReason>, EngineError> {
+        let reason = self.replica().and_then(Replica::handover_reason);
+        if reason.is_none() || self.role() != EngineRole::Leads || !self.may_serve(boot) {
+            return Ok(None);
+        }
+        self.advance_replica(boot)?;
+        Ok(reason.filter(|_| !member_of(&mut self.member).continues_lead()))
+    }
+
+    fn advance_replica(&mut self, boot: Duration) -> Result<(), EngineError> {
+        let must_step = self.complete()?;
+        if let Some(member) = &mut self.member {
+            member.boot = boot;
+            member.has_work |= must_step;
+            member.has_loaded |= must_step;
+            member.replica.advance(boot, &mut self.records.store);
+        }
+        Ok(())
     }
 
     /// When [`BrokerEngine::drive`] is due, as a time since the boot. Zero: at once.

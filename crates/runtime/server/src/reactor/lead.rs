@@ -211,16 +211,22 @@ impl Reactor {
         if is_first {
             tracing::info!("{reason}: a new lead begins");
         }
-        self.change_lead();
-        self.event_loop.engine.with_replica(|replica, _| {
+        let is_handing_over = self.event_loop.engine.with_replica(|replica, _| {
             if is_first && !replica.is_handing_over() {
                 // Without a successor there is no handover.
                 let _ = replica.hand_over(None);
             }
-            if !replica.is_handing_over() {
-                replica.lead_ended();
-            }
+            replica.is_handing_over()
         });
+        if is_handing_over == Some(true) {
+            return;
+        }
+        if self.may_serve() {
+            self.announce_end_of_lead(reason);
+        }
+        self.change_lead();
+        let engine = &mut self.event_loop.engine;
+        engine.with_replica(|replica, _| replica.lead_ended());
     }
 
     /// The engine has ceased to lead. For clients that is a crash that loses nothing confirmed, unless they are

@@ -45,8 +45,12 @@ impl Reactor {
     }
 
     fn drive(&mut self) -> Result<(), ServerError> {
+        let boot = since_boot();
+        if let Some(reason) = self.event_loop.engine.advance_handover(boot)? {
+            self.announce_end_of_lead(&format!("the cluster changes its leader: {reason}"));
+        }
         let engine = &mut self.event_loop.engine;
-        let change = engine.drive(since_boot(), self.event_loop.now)?;
+        let change = engine.drive(boot, self.event_loop.now)?;
         let replica = engine.replica();
         let lease_end = replica.and_then(|replica| replica.lease_end());
         let term = replica.map_or(0, |replica| replica.term().0);

@@ -101,6 +101,16 @@ impl Reactor {
         self.event_loop.must_advance = true;
     }
 
+    /// Their node can only cut their sockets, so the reason is written before that node is told of its removal.
+    pub(super) fn dismiss_clients_of_removed_members(&mut self) {
+        while let Some(cluster) = &mut self.cluster
+            && let Some(member) = cluster.take_removed_relay(&self.event_loop.engine)
+        {
+            self.disconnect_clients(Some(member), "this node is removed from the cluster");
+            self.flush();
+        }
+    }
+
     /// Their messages and exclusive queues must not wait for a heartbeat, which a client may have turned off.
     pub(super) fn drop_clients_of_silent_members(&mut self) {
         while let Some(member) = self.cluster.as_mut().and_then(|it| it.take_silent_relay()) {

@@ -145,6 +145,7 @@ impl Reactor {
         if self.cluster.is_none() {
             return;
         }
+        self.dismiss_clients_of_removed_members();
         self.drop_clients_of_silent_members();
         if self.opens_clients() {
             let mut held = self.routing.held.take_all();

@@ -4,6 +4,7 @@ pub mod client;
 mod failures;
 mod header;
 pub mod nodes;
+mod planned_steps;
 mod resuming;
 mod transports;
 

@@ -152,7 +152,7 @@ fn check_origins(nodes: &RelayingNodes, node: usize, leader: usize) {
     }
 }
 
-fn check_stomp(mut stream: impl Read + Write) {
+pub fn check_stomp(mut stream: impl Read + Write) {
     for byte in CONNECT.bytes() {
         stream.write_all(&[byte]).unwrap();
     }

@@ -61,6 +61,13 @@ impl ConnectionTable {
         }
     }
 
+    /// Takes all sockets back from the threads, and offers them their unsent bytes.
+    pub fn flush_delegated(&mut self) {
+        for slot in self.slots() {
+            self.recall_and_flush(slot);
+        }
+    }
+
     /// Without threads, the socket would have been offered these bytes already.
     pub(super) fn recall_and_flush(&mut self, slot: ConnectionSlot) {
         if self.recall(slot)

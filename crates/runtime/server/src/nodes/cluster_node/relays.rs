@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::MemberNumber;
 use engine::{BrokerEngine, EngineRole};
 use links::{LinkError, LinkIdentity, Links, RelayLink, RelayOffer};
 use mio::Waker;
@@ -93,6 +94,15 @@ impl ClusterNode {
             }),
             false => RelayProspect::Nobody,
         }
+    }
+
+    /// A former member that has relayed clients to this node. It ends them once it learns of its removal.
+    pub fn take_removed_relay(&mut self, engine: &BrokerEngine) -> Option<u64> {
+        let (listed, relays) = (engine.replica()?.membership(), &mut self.relays);
+        let mut members = relays.members.keys().copied();
+        let removed = members.find(|member| listed.member(MemberNumber(*member)).is_none())?;
+        relays.members.remove(&removed);
+        Some(removed)
     }
 
     /// A member that has relayed clients to this node, and has not answered for 2T. It has ended them by now,
