@@ -72,10 +72,10 @@ impl ThreeNodes {
     fn write(&self, node: usize, text: &str) {
         let (names, name) = (&self.names, &self.names[node]);
         let cluster = format!(
-            "[log]\naudit_file = \"audit\"\n[cluster]\nnodes = {names:?}\nadvertise = \"{name}\"\n\
-             listen = \"127.0.0.1\"\nsecret_file = \"../secret\"\n"
+            "log.audit_file = \"audit\"\ncluster.nodes = {names:?}\ncluster.advertise = \"{name}\"\n\
+             cluster.listen = \"127.0.0.1\"\ncluster.secret_file = \"../secret\"\n"
         );
-        configure(&self.dir(node), &format!("{text}{cluster}"));
+        configure(&self.dir(node), &format!("{cluster}{text}"));
     }
 
     fn reload(&self, node: usize, text: &str) {
@@ -365,6 +365,22 @@ fn the_founder_names_the_cluster_and_every_leader_has_its_rule_for_passwords() {
         nodes.reload(node, &format!("amqp.cluster_name = 'shop'\n{text}"));
     }
     is_called("shop");
+}
+
+#[test]
+fn a_file_that_needs_a_newer_machine_version_is_applied_when_the_cluster_has_it() {
+    let text = file("ann", "rocketmq.transaction_check_max = 20\n");
+    let held_back = format!("cluster.machine_version_max = 2\n{text}");
+    let mut nodes = ThreeNodes::start([&held_back, &text, &text]);
+    nodes.on_leader(1, "the refusal", || {
+        let alarms = nodes.ask(1, "cluster status")["alarms"].to_string();
+        alarms
+            .contains("must be upgraded first")
+            .then_some(())
+            .ok_or(alarms)
+    });
+    nodes.restart(0, &text);
+    nodes.expect(1, "ann", [false; 3]);
 }
 
 #[test]

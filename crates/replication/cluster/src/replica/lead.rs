@@ -233,6 +233,7 @@ impl Replica {
         self.renew_lease();
         self.note_alarms();
         self.log_own(EntryMeaning::Nothing, store);
+        self.log_version_of_only_member(store);
         self.note_attendance();
     }
 

@@ -1,14 +1,27 @@
 //! The machine version: the leader raises it when all members can apply the next one, and none holds it back.
 
+use store::Store;
+
 use super::Replica;
 use crate::api::{MACHINE_VERSION_FIRST, MACHINE_VERSION_SECOND};
 use crate::membership::MemberNumber;
 use crate::message::PeerStatus;
+use crate::summary::EntryMeaning;
 
 impl Replica {
     /// The machine version of the last applied entry.
     pub fn machine_version(&self) -> u32 {
         self.consensus.summary().machine_version_at(self.applied)
+    }
+
+    /// Call it at the election. The lead begins when this entry is applied, so a founder's changes have the version.
+    pub(super) fn log_version_of_only_member(&mut self, store: &mut Store) {
+        let summary = self.consensus.summary();
+        let is_only = self.members.members.len() == 1
+            && summary.memberships_after(self.members_index).is_empty();
+        if is_only && let Some(version) = self.next_machine_version() {
+            self.log_own(EntryMeaning::MachineVersion(version), store);
+        }
     }
 
     /// A newer version that all members accept.

@@ -211,6 +211,19 @@ fn a_later_founding_entry_supersedes_all_members() {
 }
 
 #[test]
+fn the_first_lead_of_a_founder_begins_with_its_machine_version() {
+    for seed in 0..8 {
+        let mut world = ReplicaWorld::laid_out(seed, "ddd");
+        world.found();
+        while world.leader().is_none() {
+            assert!(world.now < T * 4, "{}", world.describe());
+            world.run(T / 10_000);
+        }
+        assert_eq!(world.replica(0).machine_version(), 2, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_machine_version_is_used_once_all_members_have_it() {
     let mut world = ReplicaWorld::formed(10, 3);
     for place in [1, 0, 2] {

@@ -115,7 +115,6 @@ impl OwnFile {
                 let (hashes, is_new) = (self.hashes(), earlier.is_none());
                 let record = self.founding_record(earlier, &hashes);
                 log(&mut lead, &record)?;
-                // Before a change is applied, the topology may still lack the founder's machine version.
                 if is_new {
                     let own_name = rabbitmq_name(&self.node());
                     let name = first_node(&lead.take_topology()?, Some(&own_name));
