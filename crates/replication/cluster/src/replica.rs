@@ -16,6 +16,7 @@ mod receive;
 mod replication;
 mod reports;
 mod slaves;
+mod slow_disk;
 mod space;
 mod versions;
 mod witness;
@@ -412,6 +413,10 @@ impl Replica {
             }
         }
         self.note_commit_latency();
+        if let Some(leadership) = &mut self.leadership {
+            let (committed, synced) = (self.consensus.committed(), self.consensus.synced());
+            leadership.disk.advanced(committed, synced, self.now);
+        }
         self.write_member(store);
     }
 

@@ -224,7 +224,7 @@ impl fmt::Display for ElectionReason {
             ElectionReason::Stopping => "the previous leader stopped",
             ElectionReason::DiskShort => "the previous leader was short of disk",
             ElectionReason::Suspended => "the previous leader was suspended",
-            ElectionReason::LogStalled => "the previous leader's disk stalled",
+            ElectionReason::LogStalled => "the previous leader's disk stalled or was slow",
             ElectionReason::Leaving => "the previous leader left the cluster",
             ElectionReason::Damaged => "the previous leader's log was damaged",
         })

@@ -189,19 +189,29 @@ impl Replica {
         let is_stalled = leadership
             .stalled_since
             .is_some_and(|at| now >= at + timeout);
+        let is_slow = leadership.disk.is_slow();
         let handicap = self.own_handicap();
         let reason = match handicap {
-            _ if is_stalled => ElectionReason::LogStalled,
+            _ if is_stalled || is_slow => ElectionReason::LogStalled,
             Some(LeaderHandicap::Damaged) => self.damage_reason(),
             Some(LeaderHandicap::DiskShort) => ElectionReason::DiskShort,
             Some(LeaderHandicap::Suspended) => ElectionReason::Suspended,
             Some(LeaderHandicap::Leaving) => ElectionReason::Leaving,
             None => return,
         };
-        let is_better = |number: &MemberNumber| is_stalled || self.handicap_of(*number) < handicap;
+        // A successor with a worse handicap would return the lead of a disk that is only slow.
+        let is_better = |number: &MemberNumber| {
+            let theirs = self.handicap_of(*number);
+            is_stalled || theirs < handicap || (is_slow && theirs == handicap)
+        };
         let Some(successor) = self.best_successor().filter(is_better) else {
             return;
         };
+        if reason == ElectionReason::LogStalled {
+            tracing::warn!(
+                "this leader's disk syncs far more slowly than the others; it hands over. Check the disk"
+            );
+        }
         // The alarms of equal disks begin and end a moment apart. A handover would disconnect all clients for nothing.
         if reason != ElectionReason::DiskShort || now >= short_alone_since + timeout {
             self.begin_handover(successor, reason);

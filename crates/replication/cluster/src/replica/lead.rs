@@ -6,6 +6,7 @@ use store::{AppendDurability, LogEntry, LogEntryKind, LogIndex, Store, Term};
 
 use super::handover::LeadHandover;
 use super::replication::FollowerFlow;
+use super::slow_disk::DiskComparison;
 use super::{Replica, SilenceReason};
 use crate::api::{BadPeerMessage, OwnEntry, ProposeError, Standing};
 use crate::digest::DigestRequest;
@@ -39,6 +40,7 @@ pub(super) struct Leadership {
     pub needs_reserves: bool,
     /// Since then, the others have committed entries and its own log has synced nothing.
     pub stalled_since: Option<Duration>,
+    pub disk: DiskComparison,
     /// Since then it is short of disk, and another voter is not.
     pub short_alone_since: Option<Duration>,
     pub handover: Option<LeadHandover>,
@@ -152,6 +154,7 @@ impl Replica {
         {
             leadership.awaited = stamp.index;
             leadership.timed.get_or_insert((stamp.index, self.now));
+            leadership.disk.proposed(stamp.index, self.now);
         }
         for peer in &mut self.peers {
             peer.flow.gathered_bytes += entry.wire_bytes();
@@ -219,6 +222,7 @@ impl Replica {
             awaited: LogIndex::ZERO,
             needs_reserves: false,
             stalled_since: None,
+            disk: DiskComparison::new(reason),
             short_alone_since: None,
             handover: None,
             next_handover: self.now,

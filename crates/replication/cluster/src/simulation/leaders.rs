@@ -86,6 +86,51 @@ fn a_leader_hands_over_when_it_is_short_of_disk_suspended_or_stalled() {
     }
 }
 
+/// A sync takes this long on average, and never T/2.
+const SLOW_SYNC: Duration = Duration::from_millis(480);
+
+#[test]
+fn a_leader_with_a_slow_disk_hands_over_and_its_successor_waits_longer() {
+    let mut world = ReplicaWorld::formed(12, 3);
+    let fast = std::mem::replace(&mut world.machines[0].disk_delay, SLOW_SYNC);
+    world.run(T * 2);
+    assert_eq!(world.leader(), Some(0), "a few slow syncs move no lead");
+    world.within(T * 8, "the handover", |world| world.leader() > Some(0));
+    let next = world.leader().unwrap();
+    assert_eq!(last_reason(&world, next), ElectionReason::LogStalled);
+    world.confirms_within(T / 4);
+
+    (
+        world.machines[0].disk_delay,
+        world.machines[next].disk_delay,
+    ) = (fast, SLOW_SYNC);
+    world.run(T * 20);
+    assert_eq!(world.leader(), Some(next));
+    world.within(T * 60, "the next handover", |world| {
+        world.leader().is_some_and(|it| it != next)
+    });
+}
+
+#[test]
+fn a_slow_disk_keeps_the_lead_if_no_other_leader_would_be_faster() {
+    // Each bit is a machine.
+    for (slow, suspended) in [(0b111, 0), (0b011, 0), (0b010, 0), (0b001, 0b110)] {
+        let mut world = ReplicaWorld::formed(13, 3);
+        for (place, machine) in world.machines.iter_mut().enumerate() {
+            machine.report.is_suspended = suspended >> place & 1 == 1;
+            if slow >> place & 1 == 1 {
+                machine.disk_delay = SLOW_SYNC;
+            }
+        }
+        world.run(T * 30);
+        assert_eq!(
+            (world.leader(), world.judge.leads()),
+            (Some(0), 1),
+            "{slow:03b}"
+        );
+    }
+}
+
 #[test]
 fn alarms_that_begin_and_end_a_moment_apart_cause_no_handover() {
     let mut world = ReplicaWorld::formed(4, 3);
