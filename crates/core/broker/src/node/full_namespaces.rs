@@ -5,6 +5,8 @@
 //! full, each log entry causes another measurement after a pause. So no way of removing a message can be forgotten.
 //!
 //! Nothing of this is logged: each lead begins by measuring. Without a limit, a log entry costs one test.
+//! Until a lead has [counted](super::unqueued_sizes) the delayed messages, those that are left may belong to any
+//! namespace. One that they could fill may only grow by a small part of its limit.
 //!
 //! Caveat: what has been read from the publishers is still stored, so a namespace exceeds its limit by that much.
 
@@ -28,6 +30,8 @@ const PAUSE_MS_MAX: u64 = 2_000;
 const WORK_PER_PAUSE_MS: u64 = 20_000;
 /// Arrivals of less than this part of the limit wait for the next round.
 const URGENT_DIVISOR: u64 = 64;
+/// A namespace that uncounted messages could fill may grow by this part of its limit.
+const UNCERTAIN_DIVISOR: u64 = 64;
 
 #[derive(Default)]
 pub(super) struct StorageLimits {
@@ -43,6 +47,10 @@ pub(super) struct StorageLimits {
 #[derive(Default)]
 struct LimitedStorage {
     bytes_max: u64,
+    /// The part of the limit that is kept free for uncounted messages.
+    reserved_bytes: u64,
+    /// The first measurement of the running count.
+    first_bytes: Option<u64>,
     measured_bytes: u64,
     /// Since the last measurement began.
     arrived_bytes: u64,
@@ -50,8 +58,24 @@ struct LimitedStorage {
 }
 
 impl LimitedStorage {
+    fn usable_bytes(&self) -> u64 {
+        self.bytes_max.saturating_sub(self.reserved_bytes)
+    }
+
+    fn is_full(&self) -> bool {
+        self.measured_bytes >= self.usable_bytes()
+    }
+
     fn may_be_full(&self) -> bool {
-        self.measured_bytes.saturating_add(self.arrived_bytes) >= self.bytes_max
+        self.measured_bytes.saturating_add(self.arrived_bytes) >= self.usable_bytes()
+    }
+
+    fn measured(&mut self, bytes: u64, uncounted_bytes: u64) {
+        let first = self.first_bytes.unwrap_or(bytes);
+        let allowed = first.saturating_add(self.bytes_max.div_ceil(UNCERTAIN_DIVISOR));
+        self.reserved_bytes = uncounted_bytes.min(self.bytes_max.saturating_sub(allowed));
+        self.first_bytes = (uncounted_bytes > 0).then_some(first);
+        self.measured_bytes = bytes;
     }
 
     /// Returns whether the namespace must be added to the waiting ones.
@@ -82,8 +106,7 @@ impl StorageLimits {
         };
         self.has_changed = true;
         it.arrived_bytes = it.arrived_bytes.saturating_add(bytes);
-        let is_urgent =
-            it.measured_bytes < it.bytes_max && it.arrived_bytes >= it.bytes_max / URGENT_DIVISOR;
+        let is_urgent = !it.is_full() && it.arrived_bytes >= it.bytes_max / URGENT_DIVISOR;
         if is_urgent && it.may_be_full() && it.begins_to_wait() {
             self.waiting.push_back(id);
         }
@@ -130,7 +153,8 @@ impl Node {
             }
             return self.set_full(id, false);
         };
-        self.unqueued.turn_on(&self.shards[ShardId::LOG].state);
+        self.unqueued
+            .turn_on(&self.shards[ShardId::LOG].state, self.visible.work());
         let it = limits.limited.entry(id).or_default();
         it.bytes_max = bytes_max;
         if it.begins_to_wait() {
@@ -214,10 +238,10 @@ impl Node {
                 break;
             }
             if let Some(it) = self.storage_limits.limited.get_mut(&walk.namespace) {
-                it.measured_bytes = walk.bytes;
-                let is_full = walk.bytes >= it.bytes_max;
-                // The walk may have missed what arrived meanwhile.
-                self.storage_limits.has_changed |= it.arrived_bytes > 0;
+                it.measured(walk.bytes, self.unqueued.uncounted_bytes());
+                let is_full = it.is_full();
+                // The walk may have missed what arrived meanwhile, and the count ends without a log entry.
+                self.storage_limits.has_changed |= it.arrived_bytes > 0 || it.reserved_bytes > 0;
                 self.set_full(walk.namespace, is_full);
             }
         }

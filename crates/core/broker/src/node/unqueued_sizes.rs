@@ -8,7 +8,8 @@
 //! Invariant: a delayed message is in exactly one of `uncounted`, `unread` and `bytes`. A message that is removed in an
 //! unknown way causes a new count, so an error does not last.
 //!
-//! Caveats: while a lead counts, its sums are too small. Without a limit, and on a follower, they are zero.
+//! Caveats: while a lead counts, its sums lack up to [`UnqueuedSizes::uncounted_bytes`].
+//! Without a limit, and on a follower, they are zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -22,7 +23,7 @@ use crate::id::{Index, MessageRef, Millis, NamespaceId, Position, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::record::Record;
 use crate::shard_state::{Bucket, EntryLookup, Fact, ShardState, TransactionDecision};
-use crate::work::cost;
+use crate::work::{WorkAccount, cost};
 
 /// One step counts this many messages.
 const STEP_MESSAGES_MAX: usize = 1024;
@@ -33,6 +34,8 @@ pub(super) struct UnqueuedSizes {
     bytes: BTreeMap<NamespaceId, u64>,
     /// The positions that the buckets had when the count began, as far as it has not passed them.
     uncounted: BTreeMap<Bucket, Range<Position>>,
+    /// What those positions held when the count began, without what it has passed.
+    uncounted_bytes: u64,
     /// The sizes of delayed messages that have arrived since, or have moved out of `uncounted`.
     unread: BTreeMap<MessageRef, u64>,
     /// Delayed messages whose `Fired` fact is not applied yet.
@@ -78,8 +81,17 @@ impl UnqueuedSizes {
         self.bytes.get(&namespace).copied().unwrap_or(0)
     }
 
+    /// At most this many bytes of delayed messages may still turn out to belong to a namespace.
+    pub fn uncounted_bytes(&self) -> u64 {
+        if self.uncounted.is_empty() {
+            0
+        } else {
+            self.uncounted_bytes
+        }
+    }
+
     /// Begins to count, unless it has.
-    pub fn turn_on(&mut self, state: &ShardState) {
+    pub fn turn_on(&mut self, state: &ShardState, work: &WorkAccount) {
         if self.is_on {
             return;
         }
@@ -88,9 +100,13 @@ impl UnqueuedSizes {
         let all = |it| Some((it, Position(0)..timers.bucket(it)?.next()));
         let buckets = buckets.filter(|it| it.awaited_queue().is_none());
         let branches = state.branches().map(|(transaction, _)| transaction);
+        let uncounted: BTreeMap<_, _> = buckets.filter_map(all).collect();
+        let pages = uncounted.keys().filter_map(|it| timers.bucket(*it));
+        let uncounted_bytes = pages.map(|it| it.stored_bytes(work)).sum();
         *self = UnqueuedSizes {
             is_on: true,
-            uncounted: buckets.filter_map(all).collect(),
+            uncounted,
+            uncounted_bytes,
             growing: branches.chain(state.undecided()).collect(),
             leaving: std::mem::take(&mut self.leaving),
             ..UnqueuedSizes::default()
@@ -271,7 +287,8 @@ impl Node {
                 }
                 CountStep::Finished if self.unqueued.must_recount => {
                     self.unqueued.is_on = false;
-                    self.unqueued.turn_on(&self.shards[ShardId::LOG].state);
+                    self.unqueued
+                        .turn_on(&self.shards[ShardId::LOG].state, self.visible.work());
                 }
                 CountStep::Finished => return,
             }
@@ -344,6 +361,7 @@ impl Node {
             return CountStep::Wait(missing_records(next, records));
         };
         sizes.uncounted.insert(bucket, first.next()..end);
+        sizes.uncounted_bytes = sizes.uncounted_bytes.saturating_sub(entry.size().into());
         CountStep::Counted(namespace, entry.size().into())
     }
 }

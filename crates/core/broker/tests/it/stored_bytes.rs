@@ -8,7 +8,7 @@ use broker::node::NamespaceWalk;
 use broker::record::{Envelope, Language};
 use broker::schedule::{DelayedAction, DelayedSelection};
 use broker::shard_state::TransactionDecision;
-use broker::topology::{NamespaceSpec, TopologyChange};
+use broker::topology::{NamespaceSpec, QueueSpec, TopologyChange};
 
 use super::test_node::{TestNode, queue};
 
@@ -93,6 +93,43 @@ fn delayed_messages_fill_only_their_namespace_until_they_leave() {
         assert!(!is_full(&mut world, shop));
         assert_eq!(sizes(&world), [0, before[1]]);
     }
+}
+
+#[test]
+fn a_namespace_that_uncounted_messages_could_fill_grows_little_until_they_are_counted() {
+    let mut world = TestNode::new();
+    let [shop, other, idle] =
+        ["shop", "other", "idle"].map(|name| limit(&mut world, name, Some(10_000)));
+    let roomy = limit(&mut world, "roomy", Some(50_000));
+    (0..10).for_each(|_| delay(&mut world, shop, "old", HOUR_MS));
+    world.run();
+    let mut queue_of = |namespace| {
+        let spec = QueueSpec {
+            namespace,
+            ..queue("orders")
+        };
+        let change = TopologyChange::DeclareQueue(spec);
+        world.done(SESSION, |token| Command::change(token, namespace, change));
+        world
+            .node
+            .topology()
+            .scope(namespace)
+            .queue("orders")
+            .unwrap()
+            .id
+    };
+    let queues = [shop, other, roomy].map(|namespace| (namespace, queue_of(namespace)));
+    // The second start finds no record in memory.
+    world.restart_cold();
+    world.held_loads = Some(Vec::new());
+    world.restart_cold();
+    for (namespace, id) in queues {
+        send(&mut world, namespace, "orders", Destination::Queue(id));
+    }
+    let full = |world: &mut TestNode| [shop, other, idle, roomy].map(|id| is_full(world, id));
+    assert_eq!(full(&mut world), [true, true, false, false]);
+    world.load_held();
+    assert_eq!(full(&mut world), [true, false, false, false]);
 }
 
 #[test]
