@@ -24,7 +24,7 @@ use crate::expiry::EXPIRED;
 use crate::operated::OperatedFrontend;
 use crate::report::ConsumerReport;
 use crate::resume::Interruption;
-use crate::serving::{ServingNodes, SlaveProgress};
+use crate::serving::{PartitionEnds, ServingNodes, SlaveProgress};
 pub use connections::{
     CLOSED_BY_CLIENT, CloseMode, Connections, UNAUTHENTICATED_BYTES_MAX,
     UNAUTHENTICATED_UNSENT_BYTES_MAX,
@@ -314,6 +314,10 @@ pub trait FrontendHooks {
 
     /// On a synchronous master: called before the events of the entries that it is about.
     fn slaves_advanced(&mut self, _progress: SlaveProgress) {}
+
+    /// This master has just succeeded another one, and its partitions had these ends. Clients may have read further.
+    /// A server calls this before the first client.
+    fn master_succeeded(&mut self, _ends: &PartitionEnds, _cx: &mut Context<'_>) {}
 
     /// The name of the node that an administrator wants to lead, once.
     fn take_wanted_leader(&mut self, _now: Millis) -> Option<String> {

@@ -42,6 +42,9 @@ pub trait BrokerDirectory {
     /// This node is about to succeed another master.
     fn note_succession(&self) -> Result<(), String>;
 
+    /// This node has copied a slave back, which has answered [`Joiner::ask_offsets`] with these.
+    fn keep_offsets(&self, offsets: &[u8]) -> Result<(), String>;
+
     /// Whether this node was a slave when it last took part.
     fn was_slave(&self) -> bool;
 
@@ -205,6 +208,10 @@ impl Joiner {
                 tracing::warn!("this master lacks messages: it copies its slave {source} back");
                 let change = self.restore(attempts, slave, members)?;
                 directory.note_succession().map_err(Alarm)?;
+                let offsets = self.ask_offsets(source, slave.cluster);
+                if let Err(why) = offsets.and_then(|offsets| directory.keep_offsets(&offsets)) {
+                    tracing::warn!("consumers will repeat what they have read at {source}: {why}");
+                }
                 Ok(change)
             }
             BrokerChoice::AskToFound(_) | BrokerChoice::ServeAlone => {

@@ -18,6 +18,7 @@ const SEND_OK: i32 = 0;
 const SLAVE_NOT_AVAILABLE: i32 = 11;
 const FLUSH_SLAVE_TIMEOUT: i32 = 12;
 const SERVICE_NOT_AVAILABLE: i32 = 14;
+const PULL_OFFSET_MOVED: i32 = 21;
 
 struct BrokerPair {
     home: ScriptHome,
@@ -150,10 +151,18 @@ fn commit(at: SocketAddr, group: &str, offset: &str) {
 
 /// The first answer that the broker gives.
 fn committed(at: SocketAddr, group: &str) -> String {
+    offset_at(at, Code::QueryConsumerOffset, group)
+}
+
+fn end_of_queue(at: SocketAddr) -> u64 {
+    offset_at(at, Code::GetMaxOffset, "G").parse().unwrap()
+}
+
+fn offset_at(at: SocketAddr, code: Code, group: &str) -> String {
     let fields = [("consumerGroup", group), ("topic", "T"), ("queueId", "0")];
     let ask = || {
         let (mut client, mut bytes) = (RemotingClient::new(Version::V5_3_3), Vec::new());
-        client.request_fields(Code::QueryConsumerOffset, &fields, &[], &mut bytes);
+        client.request_fields(code, &fields, &[], &mut bytes);
         let mut stream = try_dial(at).ok()?;
         stream.write_all(&bytes).ok()?;
         let (mut offset, mut buffer) = (None, [0; 1024]);
@@ -316,10 +325,16 @@ fn an_empty_master_copies_its_slave_back_and_never_replaces_its_messages() {
     master.process.kill();
     pair.lose_master_data();
     pair.routes(&[(1, pair.slave)]);
+    has(pair.slave, "<first>");
+    let end = end_of_queue(pair.slave);
+    commit(pair.slave, "G", &(end + 1).to_string());
     master = pair.start("m");
     sends(pair.master, "<second>", SEND_OK);
-    has(pair.master, "<first>");
+    // The master has the slave's offset, up to its own end. The slave has dropped it.
+    assert_eq!(committed(pair.master, "G"), end.to_string());
     has(pair.slave, "<second>");
+    assert_eq!(committed(pair.slave, "G"), end.to_string());
+    has(pair.master, "<first>");
 
     // The master cannot know of a slave that is down.
     master.process.kill();
@@ -343,12 +358,34 @@ fn a_slave_takes_over_and_its_former_master_follows() {
     assert_eq!(pair.home.run("troika cluster take-over --yes").0, 1);
     master.process.kill();
     commit(pair.slave, "G", "1");
+    // This group has read messages that the slave lacks.
+    let end = end_of_queue(pair.slave);
+    assert!(queue(pair.slave, "Ahead").unwrap().contains("<first>"));
+    commit(pair.slave, "Ahead", &(end + 1).to_string());
     until("the slave takes over", || {
         pair.home.run("troika cluster take-over --yes").0 == 0
     });
     pair.routes(&[(0, pair.slave)]);
     sends(pair.slave, "<second>", SLAVE_NOT_AVAILABLE);
     assert_eq!(committed(pair.slave, "G"), "1");
+    assert_eq!(committed(pair.slave, "Ahead"), end.to_string());
+    // Its consumer still runs, and has the old offset.
+    commit(pair.slave, "Ahead", &(end + 1).to_string());
+    assert_eq!(
+        pull(pair.slave, "Ahead", end + 1).unwrap().0,
+        PULL_OFFSET_MOVED
+    );
+    assert_eq!(committed(pair.slave, "Ahead"), end.to_string());
+    assert!(
+        pull(pair.slave, "Ahead", end)
+            .unwrap()
+            .1
+            .contains("<second>")
+    );
+    assert_ne!(
+        pull(pair.slave, "Ahead", end + 1).unwrap().0,
+        PULL_OFFSET_MOVED
+    );
     slave.process.kill();
     let _slave = pair.start("s");
     pair.routes(&[(0, pair.slave)]);

@@ -3,6 +3,7 @@
 //! [`Node::read`] takes the place of [`Node::handle`] and [`Node::advance`]. It decides nothing and creates no log
 //! entry, so the state stays that of the log. Cursors and new consumer groups are [local](super::local_cursors).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Node;
@@ -70,6 +71,12 @@ impl Node {
     /// The cursor of a group at a node that leads, decided or applied.
     pub fn decided_cursor(&self, group: ConsumerGroupId, at: PartitionId) -> Option<Position> {
         self.shards[ShardId::LOG].cursor(group, at)
+    }
+
+    /// The next position of each partition that has ever held a message.
+    pub fn partition_ends(&self) -> BTreeMap<PartitionId, Position> {
+        let all = self.shards[ShardId::LOG].state.partitions_after(None);
+        all.map(|(id, pages)| (id, pages.next())).collect()
     }
 
     /// Whether [`Node::read`] has something to do without commands.

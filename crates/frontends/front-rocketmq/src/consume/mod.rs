@@ -4,8 +4,8 @@
 //! fields while it copies a message. Readers of a backlog yield to the others ([`catch_up`]). Requests that
 //! wait are checked again after [`changes`].
 //!
-//! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]). [`locks`] are in memory. Clients that
-//! cannot balance get their queues assigned ([`assignment`]).
+//! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]), and a [`take_over`] can lower. [`locks`]
+//! are in memory. Clients that cannot balance get their queues assigned ([`assignment`]).
 
 pub(crate) mod assignment;
 pub(crate) mod catch_up;
@@ -18,6 +18,7 @@ pub(crate) mod pull;
 pub(crate) mod queue_readers;
 pub(crate) mod reset;
 pub(crate) mod selection;
+pub(crate) mod take_over;
 
 use std::collections::BTreeMap;
 

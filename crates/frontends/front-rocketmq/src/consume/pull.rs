@@ -316,14 +316,20 @@ fn start_pull(
         .note_pull(group_name, scope.caller.session);
     let readers = &mut scope.shared.readers;
     readers.pulled(group.id, partition, scope.caller.session);
-    if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
-        && let Ok(offset) = u64::try_from(header.commit_offset)
-    {
-        offset::set_cursor(group.id, partition, Position(offset), scope)?;
-    }
     let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
+    let now = scope.cx.steady_now();
+    let commits = header.sys_flag & pull_flag::COMMIT_OFFSET != 0;
+    let committed = u64::try_from(header.commit_offset).ok();
+    let committed = committed.filter(|_| commits).map(Position);
+    // A consumer that is moved drops the messages that it has not finished.
+    let lowered = (scope.shared.take_over.as_mut())
+        .and_then(|take_over| take_over.redirect(group.id, partition, offset, now))
+        .map(|end| committed.map_or(end, |committed| committed.min(end)));
+    if let Some(cursor) = lowered.or(committed) {
+        offset::set_cursor(group.id, partition, cursor, scope)?;
+    }
     let resets = &mut scope.shared.resets;
-    if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.steady_now()) {
+    if let Some(moved) = lowered.or_else(|| resets.redirect(group.id, partition, offset, now)) {
         let header = PullMessageResponse {
             next_begin_offset: moved.0 as i64,
             ..PullMessageResponse::default()

@@ -33,6 +33,7 @@ use crate::consume::changes::ConsumerChanges;
 use crate::consume::locks::QueueLocks;
 use crate::consume::queue_readers::QueueReaders;
 use crate::consume::reset::OffsetResets;
+use crate::consume::take_over::RecentTakeOver;
 use crate::registry::BrokerRegistry;
 use crate::settings::RocketmqSettings;
 use crate::soft_state::SoftState;
@@ -66,6 +67,7 @@ pub(crate) struct RocketmqCoordinator {
     pub clients: RocketmqClients,
     pub calls: ClientCalls,
     pub resets: OffsetResets,
+    pub take_over: Option<RecentTakeOver>,
     pub configs: GroupConfigs,
     pub locks: QueueLocks,
     pub readers: QueueReaders,
@@ -108,6 +110,7 @@ impl RocketmqCoordinator {
             clients: RocketmqClients::default(),
             calls: ClientCalls::default(),
             resets: OffsetResets::default(),
+            take_over: None,
             configs: GroupConfigs::default(),
             locks: QueueLocks::default(),
             readers: QueueReaders::default(),

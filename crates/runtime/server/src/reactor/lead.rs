@@ -152,6 +152,7 @@ impl Reactor {
         self.event_loop.commands = commands;
         self.set_tracing(prepared.traced);
         self.tell_serving_nodes();
+        self.tell_succession();
         self.join_multicast_groups();
         self.phase = LeadPhase::Serving;
         if self.cluster.is_none() {

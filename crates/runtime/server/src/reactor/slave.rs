@@ -25,7 +25,8 @@ impl Reactor {
         let Some(replication) = self.replication.as_ref().filter(|_| is_due) else {
             return Ok(());
         };
-        engine.begin_reading(replication.partners.stored_offsets());
+        let cluster = engine.replica().map_or(0, |replica| replica.cluster());
+        engine.begin_reading(replication.partners.offsets_of_slave(cluster));
         self.use_shared_settings()?;
         let mut frontends = self.create_frontends();
         for kind in FrontendKind::ALL {
@@ -80,19 +81,36 @@ impl Reactor {
 
     /// A step of the setup of a lead. It does nothing unless the node is a master.
     pub(super) fn offsets_of_slaves(
-        &self,
+        &mut self,
     ) -> impl FnOnce(&ControlHandle) -> Result<(), LoopEnded> + Send + use<> {
-        let master = self.replication.as_ref().zip(self.cluster.as_ref());
-        let master = master.zip(self.event_loop.engine.replica());
+        let engine = &self.event_loop.engine;
+        let master = self.replication.as_mut().zip(self.cluster.as_ref());
+        let master = master.zip(engine.replica());
         let master = master.map(|((replication, cluster), replica)| {
             let slaves = replica.peers().iter().map(|peer| peer.name.clone());
             let slaves = (replica.cluster(), slaves.collect());
             let partners = Arc::clone(&replication.partners);
-            (partners, Arc::clone(&cluster.joiner), slaves)
+            let ends = engine.node().partition_ends();
+            let own = partners.lowered_offsets(&ends);
+            if partners.is_new_successor(replica.cluster()) {
+                replication.inherited_ends = Some(ends);
+            }
+            (partners, Arc::clone(&cluster.joiner), slaves, own)
         });
         move |handle| match master {
-            Some((partners, joiner, slaves)) => partners.gather_offsets(&joiner, slaves, handle),
+            Some((partners, joiner, slaves, own)) => {
+                partners.gather_offsets(&joiner, slaves, own, handle)
+            }
             None => Ok(()),
+        }
+    }
+
+    /// Must be called before the front ends of a lead get a client.
+    pub(super) fn tell_succession(&mut self) {
+        let replication = self.replication.as_mut();
+        if let Some(ends) = replication.and_then(|it| it.inherited_ends.take()) {
+            self.event_loop
+                .for_each_frontend(|frontend, cx| frontend.master_succeeded(&ends, cx));
         }
     }
 

@@ -1,6 +1,9 @@
 //! The offsets that consumers commit at a slave. It keeps them in a file, and its master asks for them. The higher of
 //! two offsets counts: a consumer that has returned to the master has only read on.
 //!
+//! An offset means something only in one history. The slave that takes over lowers its offsets to the ends of its
+//! queues, and so does a master that has copied its slave back. A slave that follows a successor drops its offsets.
+//!
 //! ```text
 //! [[ADDRESS ID, PARTITION, "GROUP", OFFSET], …]
 //! ```
@@ -15,6 +18,7 @@ use broker::id::{AddressId, PartitionId, Position};
 use broker::node::LocalCursor;
 use broker::topology::{ConsumerGroupSpec, TopologyChange};
 use declarations::rocketmq::group;
+use gateway::serving::PartitionEnds;
 use joining::Joiner;
 use joining::message::CHUNK_BYTES_MAX;
 
@@ -64,8 +68,64 @@ pub(crate) fn encode_offsets(all: impl Iterator<Item = LocalCursor>) -> Vec<u8> 
 }
 
 impl BrokerPartners {
-    pub fn stored_offsets(&self) -> Vec<LocalCursor> {
+    fn stored_offsets(&self) -> Vec<LocalCursor> {
         cursors(read_json(&*self.disk, FILE))
+    }
+
+    /// What a slave of this cluster begins to serve with. Waits for the disk if the cluster is new.
+    pub fn offsets_of_slave(&self, cluster: u128) -> Vec<LocalCursor> {
+        let is_foreign = self.record().served_in.is_some() && !self.has_served_in(cluster);
+        if is_foreign && let Err(why) = self.store_offsets(Vec::new()) {
+            tracing::warn!("this slave cannot remove the offsets of its former master: {why}");
+        } else {
+            self.note_service_in(cluster);
+        }
+        if is_foreign {
+            return Vec::new();
+        }
+        self.stored_offsets()
+    }
+
+    /// The stored offsets of a new master, none beyond these ends. Call it before the first step of the lead, which
+    /// can add delayed messages. Waits for the disk if it lowers any.
+    pub fn lowered_offsets(&self, ends: &PartitionEnds) -> Vec<LocalCursor> {
+        let (mut all, mut lowered) = (self.stored_offsets(), 0usize);
+        for cursor in &mut all {
+            let end = ends.get(&cursor.partition).copied().unwrap_or_default();
+            lowered += usize::from(cursor.offset > end);
+            cursor.offset = cursor.offset.min(end);
+        }
+        if lowered > 0 {
+            tracing::warn!(
+                "consumers have read messages that this master lacks: it lowers {lowered} of their offsets"
+            );
+            if let Err(why) = self.store_offsets(all.clone()) {
+                tracing::warn!("the lowered offsets are not stored yet: {why}");
+            }
+        }
+        all
+    }
+
+    /// Whether this master has succeeded another one, and has not served since.
+    pub fn is_new_successor(&self, cluster: u128) -> bool {
+        self.record().is_successor && !self.has_served_in(cluster)
+    }
+
+    fn has_served_in(&self, cluster: u128) -> bool {
+        self.record().served_in == Some(format!("{cluster:x}"))
+    }
+
+    fn note_service_in(&self, cluster: u128) {
+        let noted = self.change_record(|record| record.served_in = Some(format!("{cluster:x}")));
+        if let Err(why) = noted {
+            tracing::warn!("this broker cannot note to which history its offsets belong: {why}");
+        }
+    }
+
+    /// Stores the answer of a slave that this master has copied back.
+    pub(super) fn store_encoded_offsets(&self, json: &[u8]) -> Result<(), String> {
+        let rows = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        self.store_offsets(cursors(rows))
     }
 
     pub fn store_offsets(&self, all: Vec<LocalCursor>) -> Result<(), String> {
@@ -74,20 +134,21 @@ impl BrokerPartners {
         self.write(|disk| joining::write_mark(disk, FILE, &json))
     }
 
-    /// Before a master serves: logs the offsets that it has had as a slave, and those of its slaves.
+    /// Before a master serves: logs its `own` offsets from its time as a slave, and those of its slaves.
     pub fn gather_offsets(
         self: &Arc<Self>,
         joiner: &Arc<Joiner>,
         (cluster, slaves): (u128, Vec<String>),
+        own: Vec<LocalCursor>,
         handle: &ControlHandle,
     ) -> Result<(), LoopEnded> {
-        let own = self.stored_offsets();
         if !own.is_empty() {
             log_offsets(own, handle)?;
             if let Err(why) = self.store_offsets(Vec::new()) {
                 tracing::warn!("the offsets of this former slave will be logged again: {why}");
             }
         }
+        self.note_service_in(cluster);
         // The channel ends when all threads have.
         let (running, ended) = mpsc::channel::<()>();
         for slave in slaves {

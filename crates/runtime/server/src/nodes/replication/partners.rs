@@ -186,6 +186,10 @@ impl BrokerDirectory for BrokerPartners {
         self.change_record(|record| record.is_successor = true)
     }
 
+    fn keep_offsets(&self, offsets: &[u8]) -> Result<(), String> {
+        self.store_encoded_offsets(offsets)
+    }
+
     fn was_slave(&self) -> bool {
         self.record().was_slave
     }

@@ -23,6 +23,8 @@ pub(crate) struct BrokerRecord {
     pub master_file_id: u32,
     /// When it last took part.
     pub was_slave: bool,
+    /// The id of the cluster in which this broker has last served, in hex. Its stored offsets count in that history.
+    pub served_in: Option<String>,
     /// By the id of each slave that this master has not met since a start: the last entry that the slave can have.
     pub unmet_slaves: BTreeMap<String, u64>,
 }
