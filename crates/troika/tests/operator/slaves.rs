@@ -260,7 +260,7 @@ fn a_slave_serves_consumers_alone_and_gives_their_offsets_back() {
     );
     commit(pair.slave, "G", "3");
     commit(pair.slave, "New", "2");
-    slave.process.end();
+    slave.process.kill();
     let _slave = pair.start("s");
     assert_eq!(committed(pair.slave, "G"), "3");
 

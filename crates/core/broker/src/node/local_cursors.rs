@@ -11,7 +11,7 @@ use crate::refusal::Refusal;
 use crate::shard_state::ShardState;
 use crate::topology::{ConsumerGroupSpec, Topology, TopologyChange, TopologyFact};
 
-/// Further cursors are not kept.
+/// Further cursors are refused.
 const CURSORS_MAX: usize = 100_000;
 /// Each change of the topology visits the local groups.
 const GROUPS_MAX: usize = 1024;
@@ -55,14 +55,25 @@ impl LocalCursors {
         self.cursors.get(&(partition, Arc::clone(group))).copied()
     }
 
-    pub fn set(&mut self, cursor: LocalCursor, logged: &Topology, state: &ShardState) {
+    pub fn set(
+        &mut self,
+        cursor: LocalCursor,
+        logged: &Topology,
+        state: &ShardState,
+    ) -> Result<(), Refusal> {
         let key = (cursor.partition, cursor.group);
         let is_changed = match is_ahead(&key, cursor.offset, logged, state) {
-            true if self.cursors.len() >= CURSORS_MAX && !self.cursors.contains_key(&key) => false,
+            true if self.cursors.len() >= CURSORS_MAX && !self.cursors.contains_key(&key) => {
+                return Err(Refusal::LimitReached {
+                    limit: "cursors that only a slave has",
+                    max: CURSORS_MAX as u64,
+                });
+            }
             true => self.cursors.insert(key, cursor.offset) != Some(cursor.offset),
             false => self.cursors.remove(&key).is_some(),
         };
         self.version += u64::from(is_changed);
+        Ok(())
     }
 
     /// The log has moved this cursor.

@@ -63,6 +63,7 @@ mod lead;
 mod leases;
 mod live;
 mod loads;
+mod local_barriers;
 mod local_cursors;
 mod memory;
 mod namespace_sizes;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Node;
+use super::local_barriers::LocalBarriers;
 use super::local_cursors::{LocalCursor, LocalCursors};
 use crate::command_batch::{Command, CommandBatch, LeaseAnswer, LeaseCommand};
 use crate::dispatch::Dispatch;
@@ -18,6 +19,7 @@ use crate::topology::{Topology, TopologyAnswer, TopologyChange, TopologyFact};
 
 pub(super) struct ReadingState {
     local: LocalCursors,
+    barriers: LocalBarriers,
     /// The topology before the entry that is being replayed.
     before: Topology,
     /// For the next step.
@@ -31,10 +33,12 @@ impl Node {
     pub fn begin_reading(&mut self, cursors: Vec<LocalCursor>) {
         let mut local = LocalCursors::default();
         for cursor in cursors {
-            local.set(cursor, &self.visible, &self.shards[ShardId::LOG].state);
+            // They were within the limit when they were stored.
+            let _ = local.set(cursor, &self.visible, &self.shards[ShardId::LOG].state);
         }
         self.reading = Some(Box::new(ReadingState {
             local,
+            barriers: LocalBarriers::default(),
             before: self.visible.clone(),
             changes: Vec::new(),
         }));
@@ -62,10 +66,27 @@ impl Node {
         self.reading.iter().flat_map(|reading| reading.local.all())
     }
 
-    /// Their number, and a version that grows with each change.
-    pub fn local_cursor_count(&self) -> (usize, u64) {
-        let local = self.reading.as_ref().map(|reading| &reading.local);
-        local.map_or((0, 0), |local| (local.count(), local.version))
+    pub fn local_cursor_count(&self) -> usize {
+        self.reading.as_ref().map_or(0, |it| it.local.count())
+    }
+
+    /// Whether a barrier waits for [`Node::begin_storing_cursors`].
+    pub fn awaits_storing_cursors(&self) -> bool {
+        (self.reading.as_ref()).is_some_and(|it| it.barriers.has_waiting())
+    }
+
+    /// The local cursors, unless they are durable. The caller stores them, and calls [`Node::end_storing_cursors`].
+    pub fn begin_storing_cursors(&mut self) -> Option<Vec<LocalCursor>> {
+        let reading = self.reading.as_mut()?;
+        let is_due = reading.barriers.begin_storing(reading.local.version);
+        is_due.then(|| reading.local.all().collect())
+    }
+
+    /// The next step answers the barriers that have waited for these cursors.
+    pub fn end_storing_cursors(&mut self, result: &Result<(), Refusal>) {
+        if let Some(reading) = self.reading.as_deref_mut() {
+            reading.barriers.end_storing(result, &mut reading.changes);
+        }
     }
 
     /// The cursor of a group at a node that leads, decided or applied.
@@ -133,15 +154,21 @@ impl Node {
             Search { token, search } => reads.search(session, token, search, state),
             ListDelayed { token, from, messages_max } => reads.list_delayed(session, token, from, messages_max),
             OldestTime { token } => return Some((token, Ok(self.oldest_time()))),
-            Barrier { token } => return Some((token, Ok(CommandAnswer::Done))),
+            Barrier { token } => {
+                let reading = self.reading.as_deref_mut()?;
+                return Some((token, reading.barriers.add(session, token, reading.local.version)?));
+            }
             End { token } => {
                 reads.end_session(session);
+                if let Some(reading) = &mut self.reading {
+                    reading.barriers.end_session(session);
+                }
                 return Some((token?, Ok(CommandAnswer::Done)));
             }
 
             Cursor { token, group, partition } =>
                 return Some((token, Ok(CommandAnswer::Offset(self.read_cursor(group, partition))))),
-            SetCursor { group, partition, offset } => self.set_local_cursor(group, partition, offset),
+            SetCursor { group, partition, offset } => self.set_local_cursor(session, group, partition, offset),
             ListCursors { token, after } => {
                 let mut rows = shard.list_cursors(after);
                 for (partition, group, offset) in &mut rows {
@@ -190,7 +217,13 @@ impl Node {
         local.max(self.shards[ShardId::LOG].state.cursor(group, partition))
     }
 
-    fn set_local_cursor(&mut self, group: ConsumerGroupId, partition: PartitionId, at: Position) {
+    fn set_local_cursor(
+        &mut self,
+        session: SessionId,
+        group: ConsumerGroupId,
+        partition: PartitionId,
+        at: Position,
+    ) {
         let named = self.served_topology().group_by_id(group);
         let cursor = named.map(|group| LocalCursor {
             partition,
@@ -199,7 +232,8 @@ impl Node {
         });
         if let Some((reading, cursor)) = self.reading.as_mut().zip(cursor) {
             let state = &self.shards[ShardId::LOG].state;
-            reading.local.set(cursor, &self.visible, state);
+            let refusal = reading.local.set(cursor, &self.visible, state).err();
+            reading.barriers.refused = refusal.map(|refusal| (session, refusal));
         }
     }
 

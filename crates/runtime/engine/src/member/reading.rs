@@ -4,6 +4,7 @@ use broker::command_batch::CommandBatch;
 use broker::event::Effects;
 use broker::id::Millis;
 use broker::node::LocalCursor;
+use broker::refusal::Refusal;
 
 use super::member_of;
 use crate::{BrokerEngine, EngineRole};
@@ -19,6 +20,15 @@ impl BrokerEngine {
     /// Only for a member that never leads. The caller creates its front ends.
     pub fn begin_reading(&mut self, cursors: Vec<LocalCursor>) {
         self.node.begin_reading(cursors);
+    }
+
+    /// The local cursors, unless they are durable. [`BrokerEngine::end_storing_cursors`] must follow.
+    pub fn begin_storing_cursors(&mut self) -> Option<Vec<LocalCursor>> {
+        self.node.begin_storing_cursors()
+    }
+
+    pub fn end_storing_cursors(&mut self, result: &Result<(), Refusal>) {
+        self.node.end_storing_cursors(result);
     }
 
     /// The caller drops its front ends and connections.

@@ -97,6 +97,7 @@ impl Reactor {
         let (own, boot) = (&mut self.own_addresses, since_boot());
         // A master or slave registers by itself, with the address that a single node has.
         if let Some(replication) = &mut self.replication {
+            replication.hurry_offsets(&self.event_loop.engine);
             if own.list_due <= boot {
                 own.list_due = boot + LIST_INTERVAL;
                 replication.keep(cluster, &self.event_loop.engine);

@@ -168,10 +168,19 @@ impl Replication {
         let note = BrokerNote {
             is_sync: self.partners.is_sync(),
             file_id: self.partners.config.replication.file_id(),
-            has_offsets: engine.node().local_cursor_count().0 > 0,
+            has_offsets: engine.node().local_cursor_count() > 0,
         };
         if self.told_note.replace(note) != Some(note) {
             cluster.set_note(NoteTag::Broker, note.encode());
+        }
+    }
+
+    /// Has the watcher store the offsets of a slave now, if a consumer waits for that.
+    pub fn hurry_offsets(&self, engine: &BrokerEngine) {
+        if engine.node().awaits_storing_cursors()
+            && let Some(watcher) = self.partners.watcher.get()
+        {
+            watcher.unpark();
         }
     }
 

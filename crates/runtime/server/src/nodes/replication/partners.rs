@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::Thread;
 
 use config::ServerConfig;
 use joining::{BrokerDirectory, Joiner};
@@ -35,6 +36,8 @@ pub(crate) struct BrokerPartners {
     is_closed: Mutex<bool>,
     /// Where members are, by their names, and whether the links have yet to learn that.
     addresses: Mutex<(BTreeMap<String, String>, bool)>,
+    /// The thread that stores the offsets of a slave.
+    pub(super) watcher: OnceLock<Thread>,
     /// This opening follows one that has met a slave with more entries.
     pub is_behind_slave: AtomicBool,
 }
@@ -57,6 +60,7 @@ impl BrokerPartners {
             record: Mutex::new(record),
             is_closed: Mutex::new(false),
             addresses: Mutex::default(),
+            watcher: OnceLock::new(),
             is_behind_slave: AtomicBool::new(false),
         }
     }

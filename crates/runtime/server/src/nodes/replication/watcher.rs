@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use broker::node::LocalCursor;
+use broker::refusal::Refusal;
 use engine::clock::since_boot;
 use joining::{Joiner, LocalStanding};
 
@@ -17,16 +18,18 @@ use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Has the version of the local cursors that are stored.
-struct LookAtPartners(u64);
+struct LookAtPartners;
+
+/// Answers the commits that have waited for the file. Its own answer is whether further ones wait.
+struct OffsetsStored(Result<(), Refusal>);
 
 struct PartnersView {
     cluster: u128,
     is_slave: bool,
     /// The slaves of a master, or the master of a slave.
     partners: Vec<WatchedPartner>,
-    /// With their version, if they have changed.
-    cursors: Option<(u64, Vec<LocalCursor>)>,
+    /// `None` if they are stored.
+    cursors: Option<Vec<LocalCursor>>,
 }
 
 struct WatchedPartner {
@@ -47,16 +50,21 @@ pub(super) fn start(
 }
 
 fn watch(partners: &Arc<BrokerPartners>, joiner: &Arc<Joiner>, handle: &ControlHandle) {
-    let (mut stored, mut failure) = (0, None);
+    let _ = partners.watcher.set(thread::current());
+    let (mut is_awaited, mut failure) = (false, None);
     let (mut search, mut search_due) = (None::<thread::JoinHandle<()>>, Instant::now());
     loop {
-        thread::sleep(LOOK_INTERVAL);
-        let Ok(Some(mut view)) = handle.ask(LookAtPartners(stored)) else {
+        if !std::mem::take(&mut is_awaited) {
+            thread::park_timeout(LOOK_INTERVAL);
+        }
+        let Ok(Some(mut view)) = handle.ask(LookAtPartners) else {
             return;
         };
         let mut written = Ok(());
-        if let Some((version, cursors)) = view.cursors.take() {
-            written = partners.store_offsets(cursors).map(|()| stored = version);
+        if let Some(cursors) = view.cursors.take() {
+            written = partners.store_offsets(cursors);
+            let result = written.clone().map_err(|_| Refusal::DiskFull);
+            is_awaited = handle.ask(OffsetsStored(result)).unwrap_or(false);
         }
         for partner in view.partners.iter().filter(|it| it.is_connected) {
             match partner.note {
@@ -118,21 +126,31 @@ impl LoopQuery for LookAtPartners {
     const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) -> Option<PartnersView> {
-        let engine = &view.event_loop.engine;
-        let (replica, node) = (engine.replica()?, engine.node());
+        let engine = &mut view.event_loop.engine;
+        let cursors = engine.begin_storing_cursors();
+        let replica = engine.replica()?;
         let (is_slave, status) = (is_slave(replica), replica.status(since_boot()));
         let partners = partners_in(&status, is_slave).map(|it| WatchedPartner {
             note: BrokerNote::of(it.report.as_ref()),
             is_connected: it.is_connected,
             name: it.member.name.clone(),
         });
-        let (_, version) = node.local_cursor_count();
-        let is_changed = node.is_reading() && version != self.0;
         Some(PartnersView {
             cluster: replica.cluster(),
             is_slave,
             partners: partners.collect(),
-            cursors: is_changed.then(|| (version, node.local_cursors().collect())),
+            cursors,
         })
+    }
+}
+
+impl LoopQuery for OffsetsStored {
+    type Answer = bool;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> bool {
+        let engine = &mut view.event_loop.engine;
+        engine.end_storing_cursors(&self.0);
+        engine.node().awaits_storing_cursors()
     }
 }
