@@ -287,8 +287,8 @@ def fifo_partial_acks(t):
     consumer.change(m3, 0)
     t.saw("while an earlier one is invisible", t.gather(0), "nothing")
     t.release(m1)
-    again = t.gather(3)
-    t.saw("the rest", again, "m1*2 m3*2 m4*1")
+    again = t.gather(2)
+    t.saw("the rest", again, "m1*2 m3*2")
     t.saw("an ack with an old handle", lambda: consumer.ack(m1), "done", "refused 40013")
     t.saw("offsets", t.offsets, "offset 1, diff 4")
 

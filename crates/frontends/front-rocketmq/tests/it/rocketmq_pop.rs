@@ -190,6 +190,22 @@ fn ordered_messages_block_their_queue() {
 }
 
 #[test]
+fn an_ordered_message_that_was_passed_over_comes_again_without_later_ones() {
+    for count in ["3", "32"] {
+        let mut test = PopTest::with(5);
+        let first = test.pop(&[("order", "true"), ("maxMsgNums", "3")]);
+        assert_eq!([test.ack(&first, "1"), test.ack(&first, "2")], [0, 0]);
+        test.world.advance_time(10_000);
+        let ordered = [("order", "true"), ("maxMsgNums", count)];
+        let again = test.pop(&ordered);
+        assert_eq!(again.bodies(), ["m0"]);
+        assert_eq!(test.pop(&ordered).code, 210);
+        assert_eq!(test.ack(&again, "0"), 0);
+        assert_eq!(test.pop(&ordered).bodies(), ["m3", "m4"]);
+    }
+}
+
+#[test]
 fn pops_and_notifications_wait_for_matching_messages_and_for_the_log() {
     let mut test = PopTest::with(4);
     assert_eq!(

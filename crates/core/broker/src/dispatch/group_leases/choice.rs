@@ -119,7 +119,12 @@ impl<'a> TakeChoice<'a> {
                 true,
             )
         } else if leases.next_expiry(now).is_none() {
-            (leases.runs().flat_map(each).take(wanted).collect(), true)
+            // After a gap, new messages must not share a take with these: they could be finished first, too.
+            let has_gap = leases.messages() < leases.next().0 - leases.cursor().0;
+            (
+                leases.runs().flat_map(each).take(wanted).collect(),
+                !has_gap,
+            )
         } else {
             let same = leases
                 .runs()

@@ -243,6 +243,17 @@ public final class Pop {
     s.equal(AckStatus.OK, client.ackAll(topic, again).getStatus(), "a batch of ordered acks");
     s.equal("m3", shown(awaitPop(topic, inOrder("d"))), "the next batch");
     s.ok("ordered messages");
+
+    String gapped = topic("PopGap", 1, 5);
+    Consumer<PopMessageRequestHeader> three = header -> header.setMaxMsgNums(3);
+    List<MessageExt> batch = client.pop(gapped, inOrder("e").andThen(three));
+    s.equal("m0 m1 m2", shown(batch), "a batch of three");
+    client.ack(gapped, handle(batch.get(1)));
+    client.ack(gapped, handle(batch.get(2)));
+    client.changeInvisibleTime(gapped, handle(batch.get(0)), 100);
+    String retried = shown(awaitPop(gapped, inOrder("f").andThen(three)));
+    s.check(retried.startsWith("m0*1") && !retried.contains("m3"), "no later message, but " + retried);
+    s.ok("an ordered message is retried without later ones");
   }
 
   private void waiting() throws Exception {
