@@ -39,7 +39,7 @@ use std::sync::Arc;
 use broker::command_batch::{Command, CommandBatch};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
-use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
+use broker::id::{ConsumerId, Index, Millis, NamespaceId, QueueId, SessionId};
 use broker::memory::BlockedPublishers;
 use broker::node::{Node, PublisherPace};
 use broker::padded_bytes::PaddedBytes;
@@ -88,6 +88,11 @@ pub trait Engine {
     fn queue_sizes(&self, queue: QueueId) -> Option<QueueSizes>;
 
     fn has_room_for_job(&self, user: &str) -> bool;
+
+    /// The last applied entry. 0 if the engine does not tell.
+    fn log_end(&self) -> Index {
+        Index(0)
+    }
 
     /// Takes what the log has finished. `true`: the node must be advanced.
     fn complete(&mut self) -> Result<bool, Self::Error>;
@@ -694,6 +699,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             queue_report: &|queue| self.engine.queue_report(queue),
             queue_sizes: &|queue| self.engine.queue_sizes(queue),
             has_room_for_job: &|user| self.engine.has_room_for_job(user),
+            log_end: &|| self.engine.log_end(),
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
             decisions: &self.decisions,

@@ -625,6 +625,10 @@ impl Engine for BrokerEngine {
         self.node.has_room_for_job(user)
     }
 
+    fn log_end(&self) -> Index {
+        self.node.applied()
+    }
+
     fn rationed_node(&mut self) -> Option<&mut Node> {
         Some(&mut self.node)
     }

@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 
+use remoting::body::{HaRuntimeInfo, from_slice};
 use remoting::client::RemotingClient;
 use remoting::{RequestCode as Code, Version};
 use rustix::process::Signal;
@@ -282,6 +283,14 @@ fn a_lone_async_master_is_a_single_node_and_needs_no_port() {
     master.says("this master takes no slave");
     sends(pair.master, "<alone>", SEND_OK);
     assert!(!pair.home.0.path().join("store/troika/member").exists());
+    let end = || {
+        let (_, status) = ask(pair.master, Code::GetBrokerHaStatus, &[], &[]).unwrap();
+        let status: HaRuntimeInfo = from_slice(status.as_bytes()).unwrap();
+        status.master_commit_log_max_offset
+    };
+    let before = end();
+    sends(pair.master, "<more>", SEND_OK);
+    assert!(0 < before && before < end());
     drop(taken);
     master.process.end();
     let (_master, mut slave) = (pair.start("m"), pair.start("s"));

@@ -65,7 +65,9 @@ pub fn ha_status(
         dialled = is_slave.then(|| replicas.len() - 1);
     }
     let leader = leader_of(&replicas)?;
-    let end = leader.node.stored_entries as i64;
+    // The list of a single node is not renewed.
+    let own_end = (replicas.len() == 1).then(|| (scope.cx.log_end)().0);
+    let end = leader.node.stored_entries.max(own_end.unwrap_or(0)) as i64;
     let info = match dialled.map(|at| replicas[at].node) {
         Some(follower) => {
             let silent_ms = follower.silent_ms.max(leader.node.silent_ms);

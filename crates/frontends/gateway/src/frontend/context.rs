@@ -3,7 +3,7 @@
 use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Delivery, Records};
-use broker::id::{ConsumerId, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
+use broker::id::{ConsumerId, Index, MessageRef, Millis, QueueId, ReactorId, SessionId, Token};
 use broker::limits_met::{Limit, LimitedParty};
 use broker::memory::{MemoryHolder, MemoryKind, MemoryShortage};
 use broker::record::Record;
@@ -39,6 +39,8 @@ pub struct Context<'a> {
     pub queue_sizes: &'a dyn Fn(QueueId) -> Option<QueueSizes>,
     /// Whether this user may schedule another message.
     pub has_room_for_job: &'a dyn Fn(&str) -> bool,
+    /// The last applied entry of the log.
+    pub log_end: &'a dyn Fn() -> Index,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
     pub decisions: &'a Decisions,
