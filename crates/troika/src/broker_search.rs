@@ -75,7 +75,7 @@ pub(crate) fn ask_with(
 pub fn namesakes(config: &ServerConfig) -> (Vec<(i64, SocketAddr)>, Vec<String>) {
     let name_servers = &config.rocketmq.name_servers;
     let answers = at_once(name_servers, |address| listed_at(address, SEARCH_WAIT_MAX));
-    let (mut found, mut remarks) = (Vec::new(), Vec::new());
+    let (mut listed, mut remarks) = (Vec::<(i64, String)>::new(), Vec::new());
     for (address, answer) in name_servers.iter().zip(answers) {
         let brokers = answer.unwrap_or_else(|why| {
             remarks.push(format!("name server {address}: {why}"));
@@ -83,13 +83,25 @@ pub fn namesakes(config: &ServerConfig) -> (Vec<(i64, SocketAddr)>, Vec<String>)
         });
         let brokers = brokers.into_iter();
         let brokers = brokers.filter(|it| it.broker_name == config.broker.name);
-        let members = brokers.flat_map(|broker| broker.broker_addrs);
-        found.extend(members.filter_map(|(id, at)| Some((id, at.parse().ok()?))));
+        listed.extend(brokers.flat_map(|broker| broker.broker_addrs));
     }
-    found.sort_unstable();
-    found.dedup();
-    found.truncate(LISTED_MAX);
+    listed.sort_unstable();
+    listed.dedup();
+    listed.truncate(LISTED_MAX);
+    let mut found = Vec::new();
+    for ((id, address), resolved) in listed.iter().zip(at_once(&listed, |(_, at)| resolve(at))) {
+        match resolved {
+            Some(at) => found.push((*id, at)),
+            None => remarks.push(format!("the listed broker {address:?} has no IP address")),
+        }
+    }
     (found, remarks)
+}
+
+/// IPv4 first, as brokers choose their own addresses.
+fn resolve(address: &str) -> Option<SocketAddr> {
+    let found = address.to_socket_addrs().ok()?;
+    found.min_by_key(SocketAddr::is_ipv6)
 }
 
 /// See [`server::parts::FindBrokers`].

@@ -38,6 +38,7 @@ pub fn three_nodes() -> ServingNodes {
             host_name: Some(format!("node{number}")),
             ip: Some([10, 0, 0, number].into()),
             advertised_ip: None,
+            advertised_name: None,
             nameserver_port: 9876,
             broker_ports: vec![Some([10_911, 10_909]), Some([10_931, 10_929])],
             openwire_port: Some(61_616),

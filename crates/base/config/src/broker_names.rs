@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::net::IpAddr;
 
+use settings::rocketmq::is_host_and_port;
 use settings::{Kind, list, section};
 
 use super::{ConfigError, ListenersConfig};
@@ -21,6 +22,8 @@ section! {
         /// Routes and message ids contain this IP address, and OpenWire clients are told it, too. In a cluster, it is
         /// each node's own address, or that of a proxy.
         advertised_host: Option<IpAddr>, unset("the address that the client has reached");
+        /// Routes contain this host name in place of an IP address. Message ids keep the address.
+        advertised_name: Option<String>;
     }
 }
 
@@ -91,6 +94,12 @@ impl BrokerConfig {
                     "broker.{key} must have 1 to {BROKER_NAME_BYTES_MAX} bytes and no blanks, not {name:?}"
                 )));
             }
+        }
+        let is_invalid = |name: &&String| !is_host_and_port(&format!("{name}:1"));
+        if let Some(name) = self.advertised_name.as_ref().filter(is_invalid) {
+            return Err(ConfigError::Value(format!(
+                "broker.advertised_name must be a host name without a port, not {name:?}"
+            )));
         }
         match self.advertised_host {
             Some(host) if host.is_unspecified() || host.is_multicast() => {

@@ -7,6 +7,7 @@
 //!   loses one node still has the master of another group.
 //! - With one group, the master is the node that the client has asked for the route.
 //! - A client that has not dialled a node's own address gets the address that it has dialled, for all groups.
+//! - A node with an advertised name has that in all routes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -115,6 +116,20 @@ impl BrokerGroups {
         ))
     }
 
+    /// The advertised name of the node through which the client has come.
+    pub fn name_for(&self, peer: &Peer) -> Option<&str> {
+        self.serving.like_dialled(peer)?.advertised_name.as_deref()
+    }
+
+    /// What a route has for a group at the node with this index: its advertised name, or else its address.
+    pub fn routed_address(&self, group: BrokerGroup, node: usize, peer: &Peer) -> Option<String> {
+        let addresses = &self.serving.nodes[node].addresses;
+        match &addresses.advertised_name {
+            Some(name) => Some(format!("{name}:{}", port_of(addresses, group)?)),
+            None => Some(self.address(group, node, peer)?.to_string()),
+        }
+    }
+
     /// The id of a node while it is not the master of the group. The home node has the highest, so that the usual
     /// slaves are numbered from 1.
     pub fn broker_id(&self, group: BrokerGroup, node: usize) -> i64 {
@@ -150,7 +165,7 @@ impl BrokerGroups {
     /// The node that is the master of each group. `None`: the client gets the address that it has dialled.
     pub fn masters(&self, peer: &Peer) -> Vec<Option<usize>> {
         let serving = &self.serving;
-        if !serving.are_shown_to(peer) {
+        if !serving.are_shown_to(peer) && self.name_for(peer).is_none() {
             return vec![None; usize::from(self.count)];
         }
         let dialled = serving.dialled(peer).filter(|_| self.count == 1);
@@ -181,9 +196,7 @@ impl BrokerGroups {
         let slaves = (0..self.serving.nodes.len()).map(|node| (self.broker_id(group, node), node));
         let mut addresses = BTreeMap::new();
         for (id, node) in [(self.own_id(), master)].into_iter().chain(slaves) {
-            let address = self
-                .offered(group, node, peer)
-                .map(|found| found.to_string());
+            let address = self.offered(group, node, peer);
             if let Some(address) =
                 address.filter(|new| addresses.values().all(|known| known != new))
             {
@@ -193,8 +206,8 @@ impl BrokerGroups {
         addresses
     }
 
-    fn offered(&self, group: BrokerGroup, node: usize, peer: &Peer) -> Option<SocketAddr> {
-        let address = self.address(group, node, peer);
+    fn offered(&self, group: BrokerGroup, node: usize, peer: &Peer) -> Option<String> {
+        let address = self.routed_address(group, node, peer);
         address.filter(|_| self.serving.nodes[node].is_reachable)
     }
 

@@ -17,6 +17,8 @@ pub struct NodeAddresses {
     pub ip: Option<IpAddr>,
     /// What clients must use instead.
     pub advertised_ip: Option<IpAddr>,
+    /// What RocketMQ's routes contain in place of either address.
+    pub advertised_name: Option<String>,
     pub nameserver_port: u16,
     /// By broker group: the port and that of the VIP channel. `None` if the node could not open them.
     pub broker_ports: Vec<Option<[u16; 2]>>,

@@ -339,6 +339,10 @@ fn broker_line(config: &ServerConfig, mut at: SocketAddr) -> String {
         }
         None => {}
     }
+    let at = match &config.broker.advertised_name {
+        Some(name) => format!("{name}:{}", at.port()),
+        None => at.to_string(),
+    };
     let line = format!(
         "The broker[{}, {at}] boot success. serializeType=JSON",
         config.broker.name

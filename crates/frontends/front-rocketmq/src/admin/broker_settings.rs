@@ -39,9 +39,13 @@ pub fn broker_properties(
 ) -> BTreeMap<&'static str, String> {
     let settings = &shared.settings;
     let cleaning = settings.disk_cleaning_percent;
+    let name = shared.groups.name_for(caller.identity.peer());
     let mut properties = BTreeMap::from([
         ("brokerClusterName", settings.cluster.to_string()),
-        ("brokerIP1", caller.host.ip().to_string()),
+        (
+            "brokerIP1",
+            name.map_or_else(|| caller.host.ip().to_string(), str::to_owned),
+        ),
         (
             tools::PERMISSION,
             shared.tools.permission(caller.broker_group).to_string(),

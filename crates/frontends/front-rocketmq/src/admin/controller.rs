@@ -233,13 +233,14 @@ fn replicas<'n>(
     let nodes = &groups.serving.nodes;
     let only = groups
         .host_for(group, peer, &shared.settings)
-        .filter(|_| nodes.len() == 1);
+        .filter(|_| nodes.len() == 1 && groups.name_for(peer).is_none());
     let replica = |(at, node): (usize, &'n ServingNode)| {
-        let address = only.or_else(|| groups.address(group, at, peer));
+        let address = only.map(|found| found.to_string());
+        let address = address.or_else(|| groups.routed_address(group, at, peer));
         GroupReplica {
             node,
             id: groups.broker_id(group, at),
-            address: address.map_or_else(|| node.name.clone(), |found| found.to_string()),
+            address: address.unwrap_or_else(|| node.name.clone()),
         }
     };
     nodes.iter().enumerate().map(replica).collect()

@@ -56,8 +56,11 @@ impl NameServerPath {
         let routed = groups.routed(&peer, &tables.settings).into_iter();
         let wanted = routed.map(|routed| {
             let nodes = 0..groups.serving.nodes.len();
-            let of_nodes = nodes.filter_map(|node| groups.address(routed.group, node, &peer));
-            let of_nodes = of_nodes.map(|address| address.to_string());
+            let of_nodes = nodes.flat_map(|node| {
+                let by_ip = groups.address(routed.group, node, &peer);
+                let as_routed = groups.routed_address(routed.group, node, &peer);
+                by_ip.map(|it| it.to_string()).into_iter().chain(as_routed)
+            });
             let offered = routed.data.broker_addrs.values().cloned();
             WantedGroup {
                 own_addresses: of_nodes.chain(offered).collect(),
@@ -79,7 +82,11 @@ impl NameServerPath {
         let text = format!("clients on other machines cannot reach {ip}; {advice}");
         let remedy = tables.settings.remedy_for_port.clone().filter(|_| !is_open);
         let text = Denied { remedy }.explain(&text);
+        let is_named = leader(tables).is_some_and(|own| own.advertised_name.is_some());
         match (ip.is_loopback(), is_advertised) {
+            (_, false) if is_named => {
+                (is_remote && !is_open).then_some(AddressFault::Doubtful(text))
+            }
             (true, false) if is_remote => Some(AddressFault::Useless(text)),
             (true, false) => is_open.then_some(AddressFault::Doubtful(text)),
             (true, true) => is_remote.then_some(AddressFault::Doubtful(text)),

@@ -168,8 +168,13 @@ pub fn system_topics(
     if !of_broker {
         foreign.add_names(&mut topic_list);
     }
+    let host = scope.caller.host;
+    let own = match scope.shared.groups.name_for(scope.caller.identity.peer()) {
+        Some(name) => format!("{name}:{}", host.port()),
+        None => host.to_string(),
+    };
     let broker_addr = match has_broker {
-        true => (!of_broker).then(|| scope.caller.host.to_string()),
+        true => (!of_broker).then_some(own),
         false => foreign.any_address(),
     };
     let body = TopicList {

@@ -209,6 +209,30 @@ fn it_registers_at_once_after_changes_and_every_30_s() {
 }
 
 #[test]
+fn an_advertised_name_is_in_routes_and_registrations() {
+    let mut world = RegistrarWorld::new(&[]);
+    world.change_nodes(|all| all.nodes[0].addresses.advertised_name = Some("mq.example".into()));
+    world.run(35);
+    assert_eq!(world.fault(), "");
+    assert!(world.brokers().contains(r#"{0:"mq.example:10911"}"#));
+    let broker = &mut world.broker;
+    let mut client = RocketmqTestClient::new(broker);
+    let route = client.request(
+        broker,
+        Code::GetRouteInfoByTopic,
+        &[("topic", "TBW102")],
+        &[],
+    );
+    assert!(
+        route.text().contains("mq.example:10911"),
+        "{}",
+        route.text()
+    );
+    let settings = client.request(broker, Code::GetBrokerConfig, &[], &[]);
+    assert!(settings.text().contains("brokerIP1=mq.example\n"));
+}
+
+#[test]
 fn deleted_topics_vanish_from_a_name_server_that_keeps_them() {
     let mut world = RegistrarWorld::new(&[]);
     world.keeps_topics = true;

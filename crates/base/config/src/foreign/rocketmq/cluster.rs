@@ -165,7 +165,7 @@ fn merge(
         data_dirs.push(own.get("data_dir").cloned());
         for (ours, value, place) in std::mem::take(&mut own.settings) {
             let outcome = match ours {
-                "data_dir" | "broker.advertised_host" => None,
+                "data_dir" | "broker.advertised_host" | "broker.advertised_name" => None,
                 "broker.name" => Some(Taken("a name in broker.groups".into())),
                 "listeners.remoting" if value == Value::from(i64::from(port)) => None,
                 "listeners.remoting" => {

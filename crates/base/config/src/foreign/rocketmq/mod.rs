@@ -66,6 +66,7 @@ pub(crate) struct SettingsAboveConf {
     /// Whether `access.anonymous_networks` has any. `None`: it is not set.
     has_anonymous: Option<bool>,
     has_bind: bool,
+    has_advertised_host: bool,
     /// `access.trust` has a network.
     has_trust: bool,
     /// The image opens the ports by itself, and looks for a volume.
@@ -90,6 +91,7 @@ impl SettingsAboveConf {
             has_bind: get("listeners", "bind")
                 .or(get("listeners", "bind_of"))
                 .is_some(),
+            has_advertised_host: get("broker", "advertised_host").is_some(),
             has_trust: get("access", "trust").is_some_and(|it| length(it) > 0),
             is_in_image,
         }

@@ -32,6 +32,7 @@ pub fn properties(config: &ServerConfig, part: RocketmqPart) -> String {
         None => {}
     }
     let advertised = config.broker.advertised_host.map(|ip| ip.to_string());
+    let advertised = config.broker.advertised_name.clone().or(advertised);
     add("brokerIP1", &advertised.unwrap_or_default());
     add("namesrvAddr", &table.name_servers.join(";"));
     let data_dir = &config.data_dir.0;

@@ -121,6 +121,19 @@ fn every_setting_arrives_and_is_printed_under_its_own_name() {
 }
 
 #[test]
+fn a_host_name_is_advertised_unless_an_own_address_is_set() {
+    let name = |conf: &str, own: &str| load(conf, own).map(|it| it.broker.advertised_name);
+    for host in ["rmqbroker", "mq-1.example.org", "localhost"] {
+        let conf = format!("brokerIP1={host}");
+        assert_eq!(name(&conf, ""), Ok(Some(host.to_owned())));
+        assert_eq!(name(&conf, "broker.advertised_host = '10.0.0.1'"), Ok(None));
+    }
+    assert_eq!(name("brokerIP1=10.0.0.1", ""), Ok(None));
+    let refused = name("", "broker.advertised_name = 'mq:10911'").unwrap_err();
+    assert!(refused.contains("without a port"), "{refused}");
+}
+
+#[test]
 fn each_kind_of_key_has_its_report() {
     for (line, expected) in [
         (
@@ -143,7 +156,7 @@ fn each_kind_of_key_has_its_report() {
         ),
         ("fileReservedTime=0", "with a change: retention.hours is 1"),
         (
-            "brokerIP1=rmqbroker",
+            "brokerIP1=0.0.0.0",
             "with a change: routes contain the address at which",
         ),
         ("timerWheelEnable=false", "left out: this is always on"),

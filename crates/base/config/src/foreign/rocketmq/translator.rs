@@ -339,12 +339,18 @@ impl BrokerConfTranslator<'_> {
                 Some(IpAddr::V4(_)) | None => drop(self.bind(Ipv4Addr::UNSPECIFIED.into())),
             }
         }
-        Ok(match ip.filter(|ip| !ip.is_unspecified()) {
-            Some(ip) => self.take("broker.advertised_host", ip.to_string()),
-            None => Changed(
+        // `localhost` is both a name and an address.
+        let is_named = is_host_name(host) && !self.above.has_advertised_host;
+        let named = is_named.then(|| self.take("broker.advertised_name", host));
+        Ok(match ip {
+            Some(ip) if ip.is_unspecified() => Changed(
                 "routes contain the address at which this machine is reached; behind NAT, write its public IP address"
                     .into(),
             ),
+            Some(ip) => self.take("broker.advertised_host", ip.to_string()),
+            None => named.unwrap_or_else(|| {
+                WithoutEffect("Troika's own broker.advertised_host overrides it".into())
+            }),
         })
     }
 
