@@ -211,6 +211,11 @@ fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings 
         advertised_ip: config.broker.advertised_host,
         has_ipv4_loopback: config.listeners.has_ipv4_loopback(ListenerName::Remoting),
         broker_port: config.listeners.remoting,
+        slave_reads: front_rocketmq::SlaveReads {
+            is_enabled: config.broker.slave_reads,
+            backlog_percent: config.broker.slave_reads_backlog_percent,
+            memory_bytes: server::system::usage::usable_memory_bytes().unwrap_or(u64::MAX),
+        },
         retention_hours: retention_hours(&config.retention),
         disk_cleaning_percent: Some(config.limits.disk_cleaning_percent).filter(|it| *it > 0),
         has_public_lists: !config

@@ -24,6 +24,11 @@ section! {
         advertised_host: Option<IpAddr>, unset("the address that the client has reached");
         /// Routes contain this host name in place of an IP address. Message ids keep the address.
         advertised_name: Option<String>;
+        /// Consumers pull from the broker id that `mqadmin updateSubGroup -i` has set for their group, and with a large
+        /// backlog from that of `-w`. Master and slave both need it.
+        slave_reads: bool;
+        /// For `broker.slave_reads`, a backlog is large if it exceeds this percentage of the machine's memory.
+        slave_reads_backlog_percent: u64 = 40, range(0..=100), unit("percent");
     }
 }
 

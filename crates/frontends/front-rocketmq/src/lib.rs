@@ -69,7 +69,7 @@ use registry::Registrar;
 use transaction::TRANSACTION_SESSION;
 
 pub use resume::RemotingTracker;
-pub use settings::RocketmqSettings;
+pub use settings::{RocketmqSettings, SlaveReads};
 
 /// Interval between checks for memberships, locks and registrations that were not renewed.
 const SWEEP_MS: u64 = 10_000;

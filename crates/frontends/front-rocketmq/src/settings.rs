@@ -36,10 +36,20 @@ pub struct RocketmqSettings {
     /// The use of this node's disk above which the oldest messages are deleted. It is only shown.
     pub disk_cleaning_percent: Option<u64>,
     pub removal: RemovalOccasions,
+    pub slave_reads: SlaveReads,
     /// A name server without a broker tells its routes to every peer. Not so at a port that only trust has opened.
     pub has_public_lists: bool,
     /// How to open the broker's port to other machines, if trust would do that.
     pub remedy_for_port: Option<Box<str>>,
+}
+
+/// Whether the settings of a group choose the broker from which it pulls.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SlaveReads {
+    pub is_enabled: bool,
+    /// A group is slow if its backlog in a topic exceeds this percentage of `memory_bytes`.
+    pub backlog_percent: u64,
+    pub memory_bytes: u64,
 }
 
 /// When tools want expired messages to be removed at the latest. Every value is met: the node removes them at any
@@ -73,6 +83,11 @@ impl Default for RocketmqSettings {
             retention_hours: Some(72),
             disk_cleaning_percent: None,
             removal: RemovalOccasions::default(),
+            slave_reads: SlaveReads {
+                is_enabled: false,
+                backlog_percent: 40,
+                memory_bytes: 1 << 30,
+            },
             has_public_lists: true,
             remedy_for_port: None,
         }

@@ -64,6 +64,7 @@ fn both_recipes(trial: &mut ClusterTrial, site: &mut MastersSite) -> Result<Stri
     recipe.shut_down()?;
     recipe.topic = "Events";
     recipe.set_up("ASYNC_MASTER")?;
+    recipe.group_reads_at_slaves()?;
     recipe.master_does_not_wait()?;
     Ok(String::new())
 }
@@ -227,6 +228,25 @@ impl MastersRecipe<'_> {
             self.mqshutdown("namesrv", &[name_server])?;
         }
         Ok(())
+    }
+
+    fn group_reads_at_slaves(&mut self) -> Result<(), String> {
+        for words in [
+            "updateBrokerConfig -k slaveReadEnable -v true",
+            "updateSubGroup -g remote -i 1",
+        ] {
+            self.mqadmin(&format!("{words} -c {CLUSTER_NAME}"), &["…success…"; 2])?;
+        }
+        self.step("consume remote")?;
+        self.site
+            .wait(self.cluster, "pulls at the slaves", |cluster| {
+                self.clients.step(cluster, "spread")?;
+                self.clients
+                    .expect_output(cluster, "sources remote", &["[1]"])
+            })?;
+        self.wait_for_confirms()?;
+        self.wait_for_group("remote")?;
+        self.step("stop remote").map(drop)
     }
 
     fn master_does_not_wait(&mut self) -> Result<(), String> {

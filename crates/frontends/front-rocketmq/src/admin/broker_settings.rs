@@ -58,7 +58,6 @@ pub fn broker_properties(
         ("msgTraceTopicName", topic::TRACE.to_owned()),
         ("namesrvAddr", settings.rocketmq.name_servers.join(";")),
         ("regionId", REGION.to_owned()),
-        ("slaveReadEnable", "false".to_owned()),
         ("traceOn", "true".to_owned()),
         ("traceTopicEnable", "true".to_owned()),
         ("useTLS", settings.name_server_tls().is_some().to_string()),

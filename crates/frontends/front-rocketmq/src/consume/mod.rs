@@ -4,8 +4,8 @@
 //! fields while it copies a message. Readers of a backlog yield to the others ([`catch_up`]). Requests that
 //! wait are checked again after [`changes`].
 //!
-//! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]), and a [`take_over`] can lower. [`locks`]
-//! are in memory. Clients that cannot balance get their queues assigned ([`assignment`]).
+//! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]), and a [`take_over`] can lower.
+//! [`locks`] are in memory. Clients that cannot balance get their queues assigned ([`assignment`]).
 
 pub(crate) mod assignment;
 pub(crate) mod catch_up;
@@ -18,6 +18,7 @@ pub(crate) mod pull;
 pub(crate) mod queue_readers;
 pub(crate) mod reset;
 pub(crate) mod selection;
+mod slave_reads;
 pub(crate) mod take_over;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ pub(crate) struct RocketmqConsumer {
     deliveries: DeliveryCounters,
     /// The unanswered pops of a gRPC client, by their opaque numbers.
     cancellable_pops: BTreeMap<i32, (Token, LeaseSource)>,
+    sent_to_master: slave_reads::SentToMaster,
 }
 
 impl RocketmqConsumer {

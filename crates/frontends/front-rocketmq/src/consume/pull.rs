@@ -19,7 +19,8 @@ use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 
 use super::selection::Selection;
-use super::{RocketmqConsumer, delivery, offset, pop, selection};
+use super::{RocketmqConsumer, delivery, offset, pop, selection, slave_reads};
+use crate::broker_groups::MASTER;
 use crate::clients::RocketmqClients;
 use crate::connection::{Request, Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::coordinator::creation::RequestError;
@@ -167,10 +168,13 @@ impl RocketmqConsumer {
         let (messages, omitted) = fitting_messages(responder.session, result, scope.cx);
         self.count_pull(messages.len(), scope);
         let bounds = &result.bounds;
-        if scope.shared.is_slave() && pull.offset > bounds.next {
+        let reader = (pull.group, pull.partition);
+        let is_not_copied = scope.shared.is_slave() && pull.offset > bounds.next;
+        if is_not_copied && !self.sent_to_master.is_due(reader, scope) {
             return refuse(responder, &slaves::lacks_offset(), scope.cx);
         }
         let (code, remark, next) = match result.outcome {
+            _ if is_not_copied => (PullRetryImmediately, "OFFSET_OVERFLOW_BADLY", pull.offset),
             ReadOutcome::Found => (Success, "FOUND", omitted.unwrap_or(result.next)),
             ReadOutcome::NoneMatched => (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next),
             ReadOutcome::AtEnd => (PullNotFound, "OFFSET_OVERFLOW_ONE", pull.offset),
@@ -183,7 +187,11 @@ impl RocketmqConsumer {
             ReadOutcome::Empty => (PullOffsetMoved, "NO_MESSAGE_IN_QUEUE", Position(0)),
         };
         let header = PullMessageResponse {
-            suggest_which_broker_id: 0,
+            suggest_which_broker_id: if is_not_copied {
+                MASTER
+            } else {
+                slave_reads::suggested_broker(reader, result, scope)
+            },
             next_begin_offset: next.0 as i64,
             max_offset: bounds.next.0 as i64,
             min_offset: bounds.first.0 as i64,
@@ -210,7 +218,7 @@ impl RocketmqConsumer {
                 RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT);
             return refuse(responder, &busy, scope.cx);
         }
-        let (reader, count) = ((pull.group, pull.partition), messages.len() as u64);
+        let count = messages.len() as u64;
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.steady_now());

@@ -23,6 +23,11 @@ pub struct SettingKey {
 
 pub const BROKER_KEYS: &[SettingKey] = &[
     SettingKey {
+        name: "accessMessageInMemoryMaxRatio",
+        get: |it| it.slave_reads.backlog_percent.to_string(),
+        set: |it, text| number(text, 0..=100).map(|value| it.slave_reads.backlog_percent = value),
+    },
+    SettingKey {
         name: "autoCreateSubscriptionGroup",
         get: |it| it.rocketmq.auto_create_groups.to_string(),
         set: |it, text| boolean(text).map(|value| it.rocketmq.auto_create_groups = value),
@@ -71,6 +76,11 @@ pub const BROKER_KEYS: &[SettingKey] = &[
         name: "messageDelayLevel",
         get: |it| levels_text(&it.rocketmq.delay_levels),
         set: |it, text| levels(text).map(|value| it.rocketmq.delay_levels = value),
+    },
+    SettingKey {
+        name: "slaveReadEnable",
+        get: |it| it.slave_reads.is_enabled.to_string(),
+        set: |it, text| boolean(text).map(|value| it.slave_reads.is_enabled = value),
     },
     SettingKey {
         name: "timerMaxDelaySec",

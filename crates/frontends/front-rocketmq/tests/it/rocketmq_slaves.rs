@@ -9,6 +9,16 @@ use testbed::harness::GatewayHarness;
 use testbed::rocketmq_client::{RocketmqTestClient, harness, send_fields};
 
 fn set_role(world: &mut GatewayHarness, id: u32) {
+    set_partners(world, id, &[]);
+}
+
+/// Says of each partner whether it is connected.
+fn set_partners(world: &mut GatewayHarness, id: u32, partners: &[bool]) {
+    let partner = |is_connected: &bool| ServingNode {
+        is_reachable: *is_connected,
+        is_in_sync: *is_connected,
+        ..ServingNode::default()
+    };
     let addresses = NodeAddresses {
         broker_ports: vec![Some([10_911; 2])],
         ..NodeAddresses::default()
@@ -18,6 +28,7 @@ fn set_role(world: &mut GatewayHarness, id: u32) {
         role: Some(BrokerRole {
             id,
             is_sync: true,
+            partners: partners.iter().map(partner).collect(),
             ..BrokerRole::default()
         }),
         ..ServingNodes::default()
@@ -77,4 +88,51 @@ fn a_slave_serves_pulls_and_refuses_changes() {
     assert_eq!(pulled.field("suggestWhichBrokerId"), "0");
     let settings = client.request(&mut world, Code::GetBrokerConfig, &[], &[]);
     assert!(settings.text().contains("brokerId=3\n"));
+}
+
+#[test]
+fn a_group_chooses_its_broker_while_master_and_slave_are_connected() {
+    let world = &mut harness();
+    let mut client = RocketmqTestClient::new(world);
+    client.send(world, "T", 0, "", "m0");
+    let mut change = |world: &mut GatewayHarness, code: Code, body: &str| {
+        let answer = client.request(world, code, &[], body.as_bytes());
+        assert_eq!(answer.code, 0, "{}", answer.remark);
+    };
+    let mut consumer = RocketmqTestClient::new(world);
+    let mut pull = |world: &mut GatewayHarness, offset: u64| {
+        let answer = consumer.pull(world, "T", offset, "*");
+        let [broker, next] = ["suggestWhichBrokerId", "nextBeginOffset"].map(|it| answer.field(it));
+        format!("{} at {broker} from {next}", answer.code)
+    };
+    let group = r#"{"groupName":"CG","brokerId":2,"whichBrokerWhenConsumeSlowly":3}"#;
+    change(world, Code::UpdateAndCreateSubscriptionGroup, group);
+    set_partners(world, 0, &[true]);
+    assert_eq!(pull(world, 0), "0 at 0 from 1");
+    change(world, Code::UpdateBrokerConfig, "slaveReadEnable=true");
+    assert_eq!(pull(world, 0), "0 at 2 from 1");
+    change(
+        world,
+        Code::UpdateBrokerConfig,
+        "accessMessageInMemoryMaxRatio=0",
+    );
+    assert_eq!(
+        [0, 1].map(|it| pull(world, it)),
+        ["0 at 3 from 1", "19 at 2 from 1"]
+    );
+    set_partners(world, 0, &[false]);
+    assert_eq!(pull(world, 1), "19 at 0 from 1");
+
+    set_partners(world, 2, &[true]);
+    let answers = [1, 5, 5].map(|it| pull(world, it));
+    assert_eq!(
+        answers,
+        ["19 at 2 from 1", "20 at 0 from 5", "20 at 0 from 5"]
+    );
+    set_partners(world, 2, &[false]);
+    let answers = [1, 5, 5].map(|it| pull(world, it));
+    assert_eq!(
+        answers,
+        ["19 at 0 from 1", "20 at 0 from 5", "14 at 0 from 0"]
+    );
 }

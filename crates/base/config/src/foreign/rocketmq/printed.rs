@@ -34,6 +34,13 @@ pub fn properties(config: &ServerConfig, part: RocketmqPart) -> String {
     let advertised = config.broker.advertised_host.map(|ip| ip.to_string());
     let advertised = config.broker.advertised_name.clone().or(advertised);
     add("brokerIP1", &advertised.unwrap_or_default());
+    if config.broker.slave_reads {
+        add("slaveReadEnable", &true);
+        add(
+            "accessMessageInMemoryMaxRatio",
+            &config.broker.slave_reads_backlog_percent,
+        );
+    }
     add("namesrvAddr", &table.name_servers.join(";"));
     let data_dir = &config.data_dir.0;
     let beside = format!("{}-{}", store::OWN_FOLDER, listeners.remoting);

@@ -154,6 +154,11 @@ fn each_kind_of_key_has_its_report() {
             "maxMessageSize=104857600",
             "with a change: rocketmq.max_message_size is 15728640",
         ),
+        ("slaveReadEnable=true", "taken as broker.slave_reads"),
+        (
+            "accessMessageInMemoryMaxRatio=1",
+            "taken as broker.slave_reads_backlog_percent",
+        ),
         ("fileReservedTime=0", "with a change: retention.hours is 1"),
         (
             "brokerIP1=0.0.0.0",

@@ -221,6 +221,11 @@ impl BrokerConfTranslator<'_> {
             "brokerName" => self.take("broker.name", name()?),
             "brokerClusterName" => self.take("broker.cluster", name()?),
             "brokerIP1" => self.advertise(name()?)?,
+            "slaveReadEnable" => self.take("broker.slave_reads", choice(value)?),
+            "accessMessageInMemoryMaxRatio" => {
+                let percent = number(value, i64::MIN..=i64::MAX)?;
+                self.take_nearest("broker.slave_reads_backlog_percent", percent, 0..=100)
+            }
             "listenPort" => self.take("listeners.remoting", within(0, 65_535)?),
             "namesrvAddr" => self.take("rocketmq.name_servers", launch::name_servers(value)?),
             "storePathRootDir" => {

@@ -1,5 +1,6 @@
 package troika.cluster;
 
+import java.lang.reflect.Field;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -13,6 +14,7 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.exception.MQBrokerException;
 import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.impl.consumer.PullAPIWrapper;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
@@ -33,6 +35,7 @@ import troika.Timeouts;
  *   <li>{@code consume}, {@code suspend}, {@code resume}, {@code commit} and {@code stop} take a group. The last prints
  *       the messages that an earlier consumer of the group has had, too. {@code missing GROUP} prints those that none
  *       has had. {@code commit} does what the client's timer does only after 10 seconds.
+ *   <li>{@code sources GROUP} prints the broker ids from which the group's consumer pulls the topic.
  * </ul>
  */
 @SuppressWarnings("deprecation")
@@ -95,6 +98,7 @@ public final class MastersAndSlaves implements Steps.Step {
         missing.removeAll(groups.get(words[1]).current);
         System.out.println(missing);
       }
+      case "sources" -> sources(groups.get(words[1]).consumer);
       default -> throw new IllegalArgumentException(words[0]);
     }
   }
@@ -154,6 +158,16 @@ public final class MastersAndSlaves implements Steps.Step {
       return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
     });
     group.consumer.start();
+  }
+
+  private void sources(DefaultMQPushConsumer consumer) throws MQClientException, ReflectiveOperationException {
+    Object inner = consumer.getDefaultMQPushConsumerImpl();
+    Field field = inner.getClass().getDeclaredField("pullAPIWrapper");
+    field.setAccessible(true);
+    PullAPIWrapper pulls = (PullAPIWrapper) field.get(inner);
+    Set<Long> ids = new TreeSet<>();
+    consumer.fetchSubscribeMessageQueues(topic).forEach(queue -> ids.add(pulls.recalculatePullFromWhichNode(queue)));
+    System.out.println(ids);
   }
 
   private static void stop(Group group) {
