@@ -219,7 +219,10 @@ impl AmqpInput {
         let event = undecided.event(self.machine.frame_max());
         if connection.event_must_wait(&event, scope) {
             self.undecided = Some(undecided);
-        } else if connection.phase() != AmqpConnectionPhase::Closed {
+        } else if !matches!(
+            connection.phase(),
+            AmqpConnectionPhase::Closing | AmqpConnectionPhase::Closed
+        ) {
             connection.handle(event, scope);
         }
     }

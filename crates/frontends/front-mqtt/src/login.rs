@@ -14,7 +14,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::memory::MemoryShortage;
 use broker::topology::Topology;
 use declarations::rabbitmq::parameter::text_members;
-use gateway::access::{Credentials, Denied, Login, User, UserKind};
+use gateway::access::{BACKEND_SILENT, Credentials, Denied, Login, User, UserKind};
 use gateway::frontend::{Context, EntryRefusal, Peer, ReplacedConnection, TlsIdentity};
 use gateway::guard::{MqttIdentity, Rights};
 use jms::SharedJms;
@@ -60,6 +60,8 @@ impl MqttClaim {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MqttLoginRefusal {
     BadCredentials,
+    /// A login backend has not answered.
+    Unavailable,
     NotAuthorized,
     /// The virtual host or the user has too many connections.
     QuotaExceeded,
@@ -160,6 +162,10 @@ impl MqttLogins {
         shared: &MqttShared,
         cx: &mut Context<'_>,
     ) -> Result<(Rights, NamespaceId), MqttLoginRefusal> {
+        if result.as_ref().is_err_and(|denied| denied.is_unavailable) {
+            cx.connections.set_end_reason(session, BACKEND_SILENT);
+            return Err(MqttLoginRefusal::Unavailable);
+        }
         let may_enter = |user: &User| self.settings.mqtt.allow_anonymous || user.is_proven();
         let Some(user) = result.ok().filter(may_enter) else {
             cx.connections

@@ -12,7 +12,7 @@ use broker::topology::{BindingTarget, Queue, QueueSpec, QueueType, TopologyChang
 use declarations::mqtt_queues::session_queue;
 use declarations::mqtt_sessions::{durable_session, expiry_change, expiry_s_of, idle_ms_of};
 use formats::language::StoredLanguage;
-use gateway::access::{Denied, Login, User};
+use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 use gateway::guard::MqttSessionUse;
 use mqtt::{
     MqttConnAck, MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
@@ -568,6 +568,9 @@ fn login_fault(refusal: MqttLoginRefusal, hint: Option<String>) -> MqttFault {
             MqttReason::BAD_USER_NAME_OR_PASSWORD,
             hint.unwrap_or_else(|| "the login was refused".to_owned()),
         ),
+        MqttLoginRefusal::Unavailable => {
+            MqttFault::new(MqttReason::SERVER_UNAVAILABLE, BACKEND_SILENT)
+        }
         MqttLoginRefusal::NotAuthorized => MqttFault::forbidden("access to the vhost is refused"),
         MqttLoginRefusal::QuotaExceeded => MqttFault::new(
             MqttReason::QUOTA_EXCEEDED,

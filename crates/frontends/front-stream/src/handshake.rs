@@ -232,8 +232,10 @@ impl StreamConnection {
     ) {
         self.announce_login(result.as_ref().ok().map(User::name), scope);
         let code = match result {
-            Err(Denied { remedy: Some(_) }) => StreamCode::LOOPBACK_ONLY,
-            Err(Denied { remedy: None }) => StreamCode::AUTHENTICATION_FAILURE,
+            Err(Denied {
+                remedy: Some(_), ..
+            }) => StreamCode::LOOPBACK_ONLY,
+            Err(Denied { remedy: None, .. }) => StreamCode::AUTHENTICATION_FAILURE,
             Ok(user) if !self.is_open() => return self.admit(correlation, user, scope),
             Ok(user) => match scope.cx.renew(self.session, &mut self.rights, user) {
                 false => StreamCode::CANNOT_CHANGE_USERNAME,

@@ -73,17 +73,23 @@ pub fn locked_out(fact: &TopologyFact) -> Option<(&str, &'static str)> {
 }
 
 /// The credentials are wrong, or the user may not log in from this address. The log says which; the
-/// peer learns only the remedy.
+/// peer learns only the remedy, or that it may try again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Denied {
     /// The setting that would admit this peer, if trust in its address is all that is missing.
     pub remedy: Option<Box<str>>,
+    /// A login backend has not answered, so the credentials may be right.
+    pub is_unavailable: bool,
 }
+
+/// What a client learns of a login that [is not decided](Denied::is_unavailable).
+pub const BACKEND_SILENT: &str = "a login backend does not answer";
 
 impl Denied {
     /// The protocol's text for a refusal, and the remedy.
     pub fn explain(&self, refusal: &str) -> String {
-        match (&self.remedy, refusal.strip_suffix('.')) {
+        let outage = self.is_unavailable.then_some(BACKEND_SILENT);
+        match (self.remedy.as_deref().or(outage), refusal.strip_suffix('.')) {
             (None, _) => refusal.to_owned(),
             (Some(remedy), Some(_)) => format!("{refusal} Hint: {remedy}"),
             (Some(remedy), None) => format!("{refusal}; {remedy}"),

@@ -59,7 +59,7 @@ use crate::frontend::{
     UNAUTHENTICATED_BYTES_MAX,
 };
 use crate::frontends::Frontends;
-use crate::guard::{Decisions, GuardedCommands};
+use crate::guard::{Decisions, GuardedCommands, UNDECIDED, WaitEnd};
 use crate::input_shares::InputShares;
 use crate::input_turns::WaitingInput;
 use crate::internal_event::{InternalEvent, RecordReaders};
@@ -344,7 +344,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.check_output();
         self.check_memory();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
-        while let Some(session) = self.decisions.take_overdue(self.now) {
+        while let Some((session, end)) = self.decisions.take_overdue(self.now) {
+            if end == WaitEnd::Close {
+                self.with_frontend(session, |it, cx| it.disconnect(session, UNDECIDED, cx));
+            }
             self.try_again(session);
         }
         Ok(())

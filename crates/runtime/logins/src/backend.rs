@@ -3,6 +3,7 @@
 //! All its methods run on one thread that all backends share, so none may block. The caller limits their number and
 //! their time, and drops a future that is late.
 
+use std::any::Any;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::{Secret, Steps};
 
 pub type Answering<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendFailure>> + Send + 'a>>;
 
-pub trait LoginBackend: Send + Sync {
+pub trait LoginBackend: Any + Send + Sync {
     /// Checks a password, which is never empty.
     fn authenticate<'a>(
         &'a self,
@@ -44,6 +45,9 @@ pub trait LoginBackend: Send + Sync {
     fn outage(&self) -> Option<String> {
         None
     }
+
+    /// A reload replaces `former`, which has the same settings. What that has learnt may be needed during an outage.
+    fn succeed(&self, _former: &dyn LoginBackend) {}
 
     /// The ways in which the console can get a credential for it.
     fn sign_ons(&self) -> &[Arc<SignOn>] {
@@ -100,6 +104,8 @@ pub enum BackendFailure {
     Invalid(String),
     /// No answer, or none that can be understood. The chain goes on.
     Unavailable(String),
+    /// The backend is asked with the password of an earlier login, and no longer takes it. That decides no right.
+    Lapsed(String),
 }
 
 impl BackendFailure {
@@ -107,7 +113,8 @@ impl BackendFailure {
         match self {
             BackendFailure::Refused(reason)
             | BackendFailure::Invalid(reason)
-            | BackendFailure::Unavailable(reason) => reason,
+            | BackendFailure::Unavailable(reason)
+            | BackendFailure::Lapsed(reason) => reason,
         }
     }
 }

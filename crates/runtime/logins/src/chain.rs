@@ -33,6 +33,8 @@ pub struct Chain {
     pub(crate) leases: Arc<[LoginLease]>,
     pub(crate) backends: Arc<[Arc<SupervisedBackend>]>,
     pub(crate) runtime: Handle,
+    /// How long a login outlasts its next check while a backend gives no answer.
+    pub grace: Duration,
 }
 
 pub struct ChainRequest {
@@ -68,6 +70,8 @@ pub struct ChainRefusal {
     pub is_guess: bool,
     /// A backend could not answer, so the credentials may be right.
     pub is_unavailable: bool,
+    /// The backends that have refused the login, unlike those that could not answer.
+    pub refused_by: Vec<BackendKind>,
 }
 
 /// Why a step has not admitted the client.
@@ -417,8 +421,11 @@ impl ChainRefusal {
         let reason = printable(failed.failure.reason());
         self.reason += &format!("{separator}{}: {reason}", failed.backend);
         self.is_guess |= failed.is_guess;
+        if !matches!(failed.failure, BackendFailure::Unavailable(_)) {
+            self.refused_by.push(failed.backend);
+        }
         match failed.failure {
-            BackendFailure::Refused(_) => false,
+            BackendFailure::Refused(_) | BackendFailure::Lapsed(_) => false,
             BackendFailure::Invalid(_) => true,
             BackendFailure::Unavailable(_) => {
                 self.is_unavailable = true;

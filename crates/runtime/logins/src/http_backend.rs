@@ -8,7 +8,8 @@
 //! | topic | the same with `resource=topic`, `routing_key`, and `variable_map.` with `username`, `vhost`, for MQTT `client_id` |
 //!
 //! The answer has the status 200 or 201, and is `allow` or `deny`. Tags may follow the first in the answer about a
-//! user, and a reason may follow the second.
+//! user, and a reason may follow the second. A status that blames the request is a refusal, as in RabbitMQ. Any other
+//! is no answer.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ use crate::{
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// The most that a URL can have in the library.
 const URL_BYTES_MAX: usize = u16::MAX as usize - 1;
+/// These say nothing about the request. Some proxies answer 404 while the service behind them restarts.
+const PASSING_STATUSES: [u16; 4] = [404, 408, 425, 429];
 
 struct HttpBackend(Arc<WebService>);
 
@@ -138,11 +141,14 @@ impl Decider for HttpDecider {
             let body = self.service.ask(kind, form, steps).await?;
             match Verdict::parse(&body) {
                 Some(Verdict::Allow(words)) if words.is_empty() => Ok(true),
+                Some(Verdict::Allow(_)) => Err(BackendFailure::Refused(
+                    "only the answer about a user may have words after allow".into(),
+                )),
                 Some(Verdict::Deny(reason)) => {
                     note_reason(reason, None, steps);
                     Ok(false)
                 }
-                Some(Verdict::Allow(_)) | None => Err(not_understood()),
+                None => Err(not_understood()),
             }
         })
     }
@@ -218,12 +224,19 @@ impl WebService {
             }
         };
         let answer = answer.map_err(BackendFailure::Unavailable)?;
-        match answer.status {
-            200 | 201 => Ok(answer.body),
-            status => Err(BackendFailure::Unavailable(format!(
+        let status = answer.status;
+        let reason = || {
+            format!(
                 "{} answers with the status {status}; it must be 200, also for deny",
                 place()
-            ))),
+            )
+        };
+        match status {
+            200 | 201 => Ok(answer.body),
+            400..500 if !PASSING_STATUSES.contains(&status) => {
+                Err(BackendFailure::Refused(reason()))
+            }
+            _ => Err(BackendFailure::Unavailable(reason())),
         }
     }
 }

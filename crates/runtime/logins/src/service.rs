@@ -65,8 +65,14 @@ impl LoginService {
             let backend = open(kind).map_err(|why| format!("[logins.{kind}]: {why}"))?;
             SupervisedBackend::new(kind, backend, self.health_of(kind), config).map(Arc::new)
         });
-        let backends: Arc<[_]> = backends.collect::<Result<_, _>>()?;
+        let backends: Arc<[Arc<SupervisedBackend>]> = backends.collect::<Result<_, _>>()?;
         let former = self.chains();
+        for new in backends.iter() {
+            let old = former.backends.iter().find(|old| old.kind == new.kind);
+            if let Some(old) = old.filter(|_| former.is_same(ChainStep::alone(new.kind), config)) {
+                new.backend.succeed(&*old.backend);
+            }
+        }
         let chain = |steps: Option<Vec<ChainStep>>, earlier: &Option<Chain>| {
             let steps = steps?;
             let lease = |step: &ChainStep| {
@@ -79,6 +85,7 @@ impl LoginService {
                 steps: steps.into(),
                 backends: Arc::clone(&backends),
                 runtime: runtime.clone(),
+                grace: Duration::from_millis(config.grace_ms),
             })
         };
         let [clients, api] = steps;

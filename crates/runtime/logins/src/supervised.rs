@@ -24,6 +24,7 @@ pub(crate) struct SupervisedBackend {
     pub backend: Arc<dyn LoginBackend>,
     pub health: Arc<BackendHealth>,
     pub time_max: Duration,
+    grace_ms: u64,
     /// By [`BackendCallKind`].
     turns: [Turns; 2],
     cache: Option<BackendCache>,
@@ -79,6 +80,7 @@ impl SupervisedBackend {
             backend,
             health,
             time_max: Duration::from_millis(own_ms.unwrap_or(config.timeout_ms)),
+            grace_ms: config.grace_ms,
             turns: [logins_max(kind, config), IN_FLIGHT_MAX].map(Turns::new),
             cache: keys.map(|keys| BackendCache {
                 keys,
@@ -138,9 +140,13 @@ impl SupervisedBackend {
         question: &RightsQuestion,
         steps: &Steps,
     ) -> RightsDecision {
-        let decision = |is_allowed, time: Duration| match is_allowed {
-            true => RightsDecision::allow(time.as_millis() as u64),
-            false => RightsDecision::deny(time.as_millis() as u64),
+        let decision = |is_allowed: bool, time: Duration| {
+            let with_ttl = if is_allowed {
+                RightsDecision::allow
+            } else {
+                RightsDecision::deny
+            };
+            with_ttl(time.as_millis() as u64).with_grace(self.grace_ms)
         };
         let cached = self.cache.as_ref().zip(login.key);
         let cached = cached.map(|(it, key)| (it, it.question_key(key, &login.tags, question)));
@@ -163,6 +169,7 @@ impl SupervisedBackend {
                 match failure {
                     BackendFailure::Refused(_) | BackendFailure::Invalid(_) => false,
                     BackendFailure::Unavailable(_) => return RightsDecision::FAILED,
+                    BackendFailure::Lapsed(_) => return RightsDecision::LAPSED,
                 }
             }
         };
@@ -223,9 +230,10 @@ impl SupervisedBackend {
         });
         place.finish(match &answer {
             Ok(value) if is_allowed(value) => BackendOutcome::Allowed,
-            Ok(_) | Err(BackendFailure::Refused(_) | BackendFailure::Invalid(_)) => {
-                BackendOutcome::Refused
-            }
+            Ok(_)
+            | Err(
+                BackendFailure::Refused(_) | BackendFailure::Invalid(_) | BackendFailure::Lapsed(_),
+            ) => BackendOutcome::Refused,
             // The backend may have a time limit of its own.
             Err(BackendFailure::Unavailable(reason))
                 if !had_turn || begun.elapsed() >= self.time_max.min(SLOW) =>

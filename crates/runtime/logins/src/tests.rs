@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -570,5 +570,35 @@ fn only_the_word_allow_allows() {
         (b"", None),
     ] {
         assert_eq!(Verdict::parse(body), expected, "{body:?}");
+    }
+}
+
+#[test]
+fn only_a_status_that_blames_the_request_is_a_refusal() {
+    static STATUS: AtomicU16 = AtomicU16::new(200);
+    let (service, _) = with_service(60_000, |socket| {
+        let status = STATUS.load(Ordering::Relaxed);
+        send(socket, &format!("HTTP/1.1 {status} X\r\n\r\nallow"));
+    });
+    let user = run(&service, request("ann", "sesame")).unwrap().user;
+    let RightsSource::Asked(asker) = user.rights() else {
+        panic!("the service is asked about each right");
+    };
+    let question = RightsQuestion {
+        vhost: "/".into(),
+        client_id: None,
+        about: AskedRight::Vhost,
+    };
+    assert_eq!(asker.ask_and_wait(&question).grace_ms, 900_000);
+    for (statuses, expected) in [
+        ([400, 401, 403, 422], RightsAnswer::Deny),
+        ([404, 429, 502, 503], RightsAnswer::Failed),
+    ] {
+        for status in statuses {
+            STATUS.store(status, Ordering::Relaxed);
+            assert_eq!(asker.ask_and_wait(&question).answer, expected, "{status}");
+            let refusal = run(&service, request("ann", "sesame")).err().unwrap();
+            assert_eq!(refusal.is_unavailable, expected == RightsAnswer::Failed);
+        }
     }
 }

@@ -8,6 +8,7 @@ mod exhaustions;
 mod floods;
 mod fuzz_corpus;
 mod openwire_interop;
+mod outside_outages;
 mod outside_users;
 mod permissions;
 mod resource_limits;

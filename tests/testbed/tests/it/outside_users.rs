@@ -153,27 +153,6 @@ fn a_waiting_request_holds_up_its_connection_and_no_other() {
 }
 
 #[test]
-fn a_backend_that_hangs_or_fails_refuses_only_for_a_moment() {
-    let world = &mut asking(harness());
-    let mut client = OpenwireTestClient::open_as(world, "a", "guest");
-    world.backend().pace = BackendPace::Never;
-    assert_eq!(client.send(world, queue("q"), "1"), NOTHING);
-    world.advance_time(30_001);
-    let refusal = client.receive(world);
-    assert!(is_refusal(&refusal), "{refusal:?}");
-
-    let decide = world.backend().decide;
-    world.backend().pace = BackendPace::Late;
-    world.backend().decide = |_| RightsDecision::FAILED;
-    assert!(is_refusal(&client.send(world, queue("q"), "2")));
-    assert_eq!(ready(world, "q"), None);
-    world.backend().decide = decide;
-    world.advance_time(1_000);
-    assert!(client.send(world, queue("q"), "3")[0].starts_with("Response"));
-    assert_eq!(ready(world, "q"), Some(1));
-}
-
-#[test]
 fn a_publisher_is_not_stalled_by_renewals_and_never_uses_an_expired_permission() {
     let world = &mut asking(harness());
     let mut client = AmqpTestClient::open(world);
@@ -303,9 +282,12 @@ fn a_session_keeps_its_messages_while_the_backend_fails_and_a_will_outlasts_its_
         AskedRight::Topic { .. } => RightsDecision::FAILED,
         _ => RightsDecision::allow(TTL_MS),
     };
-    let (refused, answer) = MqttPeer::connect(world, guest(lasting("c")));
-    assert!(answer.contains("close"), "{answer}");
-    world.disconnect(refused.session);
+    let (waiting, answer) = MqttPeer::connect(world, guest(lasting("c")));
+    assert!(
+        !answer.contains("gone") && !answer.contains("close"),
+        "{answer}"
+    );
+    world.disconnect(waiting.session);
     world.backend().decide = decide;
     let (_, answer) = MqttPeer::connect(world, guest(lasting("c")));
     assert!(answer.contains("gone"), "{answer}");

@@ -3,15 +3,12 @@
 //! The task of a request waits for the chain before the request takes a thread or a place. So a backend that hangs
 //! holds nothing that other users need.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Instant;
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use broker::topology::Topology;
-use engine::clock::since_1970;
-use gateway::access::LoginLease;
 use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
 use server::auth::access::chained::{self, StoredPassword, guessed_name};
 use server::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
@@ -24,11 +21,6 @@ use super::{basic_credentials, header_credentials};
 use crate::reply::ApiError;
 use crate::request::{HttpPeer, RequestHead};
 use crate::service::{Api, failed};
-
-/// After this time, the backend is asked about the user of a session again.
-const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// Those of further sessions are asked about with each request.
-const CHECKED_SESSIONS_MAX: usize = 4096;
 
 /// What a request has waited for before a thread checks its credentials.
 #[derive(Default)]
@@ -48,10 +40,6 @@ pub(crate) enum ChainedLogin {
     Refused(String, ChainRefusal),
     Failed(ApiError),
 }
-
-/// The last answers about the users of sessions, by the token of the session.
-#[derive(Default)]
-pub(super) struct CheckedSessions(Mutex<HashMap<String, (Instant, ChainedLogin)>>);
 
 /// What a client has sent.
 struct Presented {
@@ -127,13 +115,14 @@ impl Api {
             && let Some(session) = self.node.sessions.find(head)
             && let Some(header) = session.authorization()
         {
-            let checked = &self.node.logins.checked_sessions;
-            turn.chained = checked.find(session.token());
+            let checked = self.node.logins.checked_sessions.of(session.token());
+            // A page makes several requests at once, and the backend must see its password only once.
+            let mut checked = checked.lock().await;
+            turn.chained = checked.current(Instant::now());
             if turn.chained.is_none() {
                 let login = self.run_chain(&chain, Presented::of_header(header), &head.peer);
                 let login = login.await;
-                checked.keep(session.token(), &login);
-                turn.chained = Some(login);
+                turn.chained = Some(checked.update(login, chain.grace, Instant::now()));
             }
         }
         turn
@@ -241,40 +230,5 @@ impl Api {
             Ok(admission) => ChainedLogin::Admitted(admission, stored),
             Err(refusal) => ChainedLogin::Refused(name, refusal),
         })
-    }
-}
-
-impl CheckedSessions {
-    fn locked(&self) -> MutexGuard<'_, HashMap<String, (Instant, ChainedLogin)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn find(&self, token: &str) -> Option<ChainedLogin> {
-        let sessions = self.locked();
-        let (at, login) = sessions.get(token)?;
-        let has_expired = match login {
-            ChainedLogin::Admitted(admission, _) => {
-                let now = since_1970().as_millis() as u64;
-                let user = &admission.user;
-                user.expires().is_some_and(|end| end.0 <= now)
-                    || user.lease().is_some_and(LoginLease::is_revoked)
-            }
-            ChainedLogin::Refused(..) | ChainedLogin::Failed(_) => false,
-        };
-        (at.elapsed() < SESSION_CHECK_INTERVAL && !has_expired).then(|| login.clone())
-    }
-
-    /// A refusal is kept, too: a page that goes on with an old password must not lock its account.
-    fn keep(&self, token: &str, login: &ChainedLogin) {
-        let is_decided = match login {
-            ChainedLogin::Admitted(..) => true,
-            ChainedLogin::Refused(_, refusal) => !refusal.is_unavailable,
-            ChainedLogin::Failed(_) => false,
-        };
-        let mut sessions = self.locked();
-        sessions.retain(|_, (at, _)| at.elapsed() < SESSION_CHECK_INTERVAL);
-        if is_decided && sessions.len() < CHECKED_SESSIONS_MAX {
-            sessions.insert(token.to_owned(), (Instant::now(), login.clone()));
-        }
     }
 }

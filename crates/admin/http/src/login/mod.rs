@@ -3,6 +3,7 @@
 //! Tools send the password with every request. The [`PasswordChecker`] remembers it.
 
 mod chained;
+mod checked_sessions;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +18,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
 use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
-use gateway::access::User;
+use gateway::access::{BACKEND_SILENT, User};
 use gateway::guard::StoredRights;
 use server::auth::access::chained::{check_admitted, guessed_name};
 use server::auth::access::{DISABLED, LoginRefusal, verify_password};
@@ -28,7 +29,7 @@ use server::logs::throttle::LogThrottle;
 
 use super::reply::ApiError;
 use super::request::HttpPeer;
-use chained::CheckedSessions;
+use checked_sessions::CheckedSessions;
 
 pub(super) use chained::{ChainedLogin, LoginTurn};
 
@@ -124,9 +125,11 @@ impl ApiUser {
     ) -> Result<(), ApiError> {
         let may_enter = || {
             let namespace = vhost.and_then(|name| topology.namespace(name));
-            match namespace.is_none_or(|one| self.rights(topology.scope(one.id)).is_admitted()) {
-                true => Ok(()),
-                false => Err(ApiError::not_found("Not Found")),
+            let rights = namespace.map(|one| self.rights(topology.scope(one.id)));
+            match rights.filter(|it| !it.is_admitted()) {
+                None => Ok(()),
+                Some(it) if it.lacks_answers() => Err(ApiError::unavailable(BACKEND_SILENT)),
+                Some(_) => Err(ApiError::not_found("Not Found")),
             }
         };
         let require = |has_role: bool, refusal| match has_role {
@@ -388,7 +391,7 @@ impl Logins {
             ChainedLogin::Refused(name, refusal) => {
                 self.log_refused(peer.remote, name, &refusal.reason);
                 return Err(match refusal.is_unavailable {
-                    true => ApiError::unavailable("a login backend does not answer"),
+                    true => ApiError::unavailable(BACKEND_SILENT),
                     false => ApiError::wrong_credentials(),
                 });
             }

@@ -37,6 +37,8 @@ section! {
         api_backends: Vec<ChainStep>, unset("`logins.backends`");
         /// A backend must answer within this time, which includes the wait behind other requests.
         timeout_ms: u64 = 10_000, range(1..=TIMEOUT_MS_MAX), unit("milliseconds");
+        /// While a backend gives no answer, a client that has logged in keeps its expired permissions this long.
+        grace_ms: u64 = 900_000, range(..=30 * 24 * 3_600_000), unit("milliseconds");
         /// The answer of a backend is cached this long, or not at all with 0. A reload empties the cache.
         cache_ms: u64, range(..=30 * 24 * 3_600_000), unit("milliseconds");
         /// Only the answers of these backends are cached.

@@ -281,6 +281,7 @@ impl crate::connection::Amqp10Connection {
     pub fn follow_undecided(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
         let client = &*scope.client;
         if client.rights.must_wait(scope.cx, |rehearsal| {
+            rehearsal.mark_as_news();
             for (.., queue) in &client.jms.new_queues {
                 rehearsal.needs_queue(gateway::access::Action::Read, *queue);
             }

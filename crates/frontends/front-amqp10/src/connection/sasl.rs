@@ -120,10 +120,10 @@ impl Amqp10Connection {
         }
         let limit_ms = scope.shared.settings.amqp.handshake_timeout;
         scope.client.liveness.check_in(limit_ms, scope.cx);
-        let code = if result.is_ok() {
-            SaslCode::Ok
-        } else {
-            SaslCode::Auth
+        let code = match &result {
+            Ok(_) => SaslCode::Ok,
+            Err(denied) if denied.is_unavailable => SaslCode::SysTemp,
+            Err(_) => SaslCode::Auth,
         };
         SaslBody::Outcome(SaslOutcome {
             code,

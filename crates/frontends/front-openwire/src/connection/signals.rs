@@ -31,6 +31,10 @@ impl OpenwireConnection {
             Signal::Close(reason) => {
                 let reason = reason.to_string();
                 scope.explain_close(&reason);
+                // A command whose rights are not decided is discarded, not refused.
+                if scope.wire.waiting.take_rights_wait() {
+                    scope.wire.lifecycle.close();
+                }
                 let connections = &mut scope.cx.connections;
                 connections.set_end_reason(scope.session, &reason);
                 connections.close(scope.session, CloseMode::AfterFlush);

@@ -56,6 +56,7 @@ impl OpenwireConsumers {
     pub fn continue_undecided(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         while let Some(line) = &mut self.undecided {
             let checks = |rehearsal: &Rehearsal<'_, '_>| {
+                rehearsal.mark_as_news();
                 (line.iter().take(BATCH)).for_each(|(_, news)| news.rehearse(rehearsal));
             };
             if scope.client.rights().must_wait(scope.cx, checks) {

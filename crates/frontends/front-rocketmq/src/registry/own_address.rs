@@ -81,8 +81,12 @@ impl NameServerPath {
         };
         let text = format!("clients on other machines cannot reach {ip}; {advice}");
         let remedy = tables.settings.remedy_for_port.clone().filter(|_| !is_open);
-        let text = Denied { remedy }.explain(&text);
         let is_named = leader(tables).is_some_and(|own| own.advertised_name.is_some());
+        let denied = Denied {
+            remedy,
+            ..Denied::default()
+        };
+        let text = denied.explain(&text);
         match (ip.is_loopback(), is_advertised) {
             (_, false) if is_named => {
                 (is_remote && !is_open).then_some(AddressFault::Doubtful(text))

@@ -47,29 +47,46 @@ pub struct RightsDecision {
     pub answer: RightsAnswer,
     /// How long the answer holds.
     pub ttl_ms: u64,
+    /// How much longer it holds while the backend gives no new one.
+    pub grace_ms: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RightsAnswer {
     Allow,
     Deny,
-    /// The backend has given no valid answer in time. That refuses, but ends no earlier permission.
+    /// The backend has given no valid answer in time. That permits nothing new, and ends no earlier decision.
     Failed,
+    /// Like `Failed`, but the backend will not answer until the client logs in again.
+    Lapsed,
 }
 
 impl RightsDecision {
-    pub const FAILED: RightsDecision = RightsDecision {
-        answer: RightsAnswer::Failed,
-        ttl_ms: 0,
-    };
+    pub const FAILED: RightsDecision = RightsDecision::new(RightsAnswer::Failed, 0);
+    pub const LAPSED: RightsDecision = RightsDecision::new(RightsAnswer::Lapsed, 0);
+
+    const fn new(answer: RightsAnswer, ttl_ms: u64) -> RightsDecision {
+        RightsDecision {
+            answer,
+            ttl_ms,
+            grace_ms: 0,
+        }
+    }
 
     pub fn allow(ttl_ms: u64) -> RightsDecision {
-        let answer = RightsAnswer::Allow;
-        RightsDecision { answer, ttl_ms }
+        RightsDecision::new(RightsAnswer::Allow, ttl_ms)
     }
 
     pub fn deny(ttl_ms: u64) -> RightsDecision {
-        let answer = RightsAnswer::Deny;
-        RightsDecision { answer, ttl_ms }
+        RightsDecision::new(RightsAnswer::Deny, ttl_ms)
+    }
+
+    pub fn with_grace(self, grace_ms: u64) -> RightsDecision {
+        RightsDecision { grace_ms, ..self }
+    }
+
+    /// Whether the backend has allowed or denied the right.
+    pub fn is_answer(self) -> bool {
+        matches!(self.answer, RightsAnswer::Allow | RightsAnswer::Deny)
     }
 }

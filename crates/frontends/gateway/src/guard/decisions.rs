@@ -1,21 +1,25 @@
 //! What outside backends have decided for each connection, and what they are being asked.
 //!
 //! Invariants:
-//! - A request is carried out only with decisions that have not expired, or have arrived while it waited.
-//! - What is not known is refused.
+//! - A request is carried out only with decisions that have not expired, or have arrived while it waited. While the
+//!   backend gives no answer, the last decision holds for its [grace](RightsDecision::grace_ms).
+//! - What is not known is never permitted. No answer is not a refusal either: the request waits, the question is
+//!   repeated after growing pauses, and at last the connection is closed.
 //! - A connection has at most [`OPEN_MAX`] open questions, a request at most [`QUESTIONS_MAX`], and it waits at most
 //!   [`WAIT_MS_MAX`].
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
 
-use crate::access::{
-    Access, Action, AskedRight, RightsAnswer, RightsAsker, RightsDecision, RightsQuestion,
-};
+use super::known_decision::{DecisionTable, KnownDecision};
+use crate::access::{Access, Action, AskedRight, RightsAsker, RightsDecision, RightsQuestion};
+
+/// Why a connection is closed whose request has waited in vain.
+pub const UNDECIDED: &str = "the login backend has not answered a question about a permission";
 
 /// Questions of one connection that have no answer yet.
 const OPEN_MAX: usize = 16;
@@ -25,13 +29,10 @@ const QUESTIONS_MAX: usize = 4096;
 const WAIT_MS_MAX: u64 = 30_000;
 /// A request that is tried again later than this after its answers begins anew.
 const RETRY_MS_MAX: u64 = 2_000;
-/// Also how long a failure counts as a refusal.
-const TTL_MS_MIN: u64 = 1_000;
-/// The size of the decisions that a connection keeps about names, and the same about keys. It can be exceeded by
-/// those of one request.
-const TABLE_BYTES_MAX: usize = 128 << 10;
-/// What a decision needs besides its names.
-const ENTRY_BYTES: usize = 64;
+/// How long a request waits for the renewal of a decision that is in its grace.
+const RENEWAL_WAIT_MS_MAX: u64 = 5_000;
+/// How long a backend counts as failing after a question without an answer.
+const FAILING_MS: u64 = 60_000;
 
 /// A right without the copies of an [`AskedRight`].
 #[derive(Clone, Copy)]
@@ -49,7 +50,7 @@ pub struct Decisions(RefCell<DecisionsState>);
 #[derive(Default)]
 struct DecisionsState {
     sessions: IdMap<SessionId, Box<SessionDecisions>>,
-    /// The connections whose input waits, by the end of their patience.
+    /// The connections whose input waits, by [`RequestWait::due`].
     deadlines: BTreeSet<(Millis, SessionId)>,
     /// For looking a right up without an allocation.
     key: Vec<u8>,
@@ -73,6 +74,10 @@ struct SessionDecisions {
     rehearsal: Option<RehearsalState>,
     /// The last rehearsal has taken a right as refused, because the backend has not decided it.
     lacks_answers: bool,
+    /// Until then, no request waits for the renewal of a decision that is in its grace. An answer ends that.
+    failing_until: Millis,
+    /// The connection is being closed, so nothing waits any more.
+    is_abandoned: bool,
     wait: Option<RequestWait>,
 }
 
@@ -86,32 +91,33 @@ struct OpenQuestion {
 
 #[derive(Clone, Copy, Default)]
 struct RehearsalState {
-    is_incomplete: bool,
+    /// When the request must be tried again at the latest. `None` if it need not wait.
+    due: Option<Millis>,
     keeps: bool,
+    /// The checks are for news that the server passes on, not for a request of the client.
+    is_for_news: bool,
+    /// It has met a question that has just failed, and so asks no further ones.
+    is_pausing: bool,
 }
 
 struct RequestWait {
     since: Millis,
+    end: Millis,
+    /// When it is tried again if the answers have not come. No later than `end`.
+    due: Millis,
     questions: usize,
+    /// The client has made the request, so the connection is closed at `end`.
+    is_of_client: bool,
     /// When the request was let try again. `None` while the input of the connection is held.
     released: Option<Millis>,
 }
 
-#[derive(Default)]
-struct DecisionTable {
-    entries: HashMap<Box<[u8]>, KnownDecision>,
-    bytes: usize,
-}
-
-struct KnownDecision {
-    is_permitted: bool,
-    has_failed: bool,
-    decided: Millis,
-    /// From then on, a use asks again without waiting.
-    renewed: Millis,
-    expires: Millis,
-    /// [`u64::MAX`] if it is never evicted.
-    last_use: u64,
+/// What becomes of a connection whose wait is due.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum WaitEnd {
+    TryAgain,
+    /// With the reason [`UNDECIDED`].
+    Close,
 }
 
 /// Who asks, and when.
@@ -154,6 +160,8 @@ impl Decisions {
             uses: 0,
             rehearsal: None,
             lacks_answers: false,
+            failing_until: Millis(0),
+            is_abandoned: false,
             wait: None,
         };
         self.0.borrow_mut().sessions.insert(session, Box::new(own));
@@ -164,7 +172,7 @@ impl Decisions {
         if !state.sessions.is_empty()
             && let Some(wait) = state.sessions.remove(&session).and_then(|own| own.wait)
         {
-            state.deadlines.remove(&(wait.end(), session));
+            state.deadlines.remove(&(wait.due, session));
         }
     }
 
@@ -184,15 +192,21 @@ impl Decisions {
         self.0.borrow().deadlines.first().map(|(at, _)| *at)
     }
 
-    /// A connection that has waited too long. Its next rehearsal passes, and what is unknown is refused.
-    pub(crate) fn take_overdue(&self, now: Millis) -> Option<SessionId> {
+    /// A connection whose wait is due. Its input is held no longer.
+    pub(crate) fn take_overdue(&self, now: Millis) -> Option<(SessionId, WaitEnd)> {
         let state = &mut *self.0.borrow_mut();
         state.deadlines.first().filter(|(at, _)| *at <= now)?;
         let (_, session) = state.deadlines.pop_first()?;
-        if let Some(wait) = (state.sessions.get_mut(&session)).and_then(|own| own.wait.as_mut()) {
+        if let Some(own) = state.sessions.get_mut(&session)
+            && let Some(wait) = &mut own.wait
+        {
             wait.released = Some(now);
+            if wait.is_of_client && wait.end <= wait.due {
+                own.is_abandoned = true;
+                return Some((session, WaitEnd::Close));
+            }
         }
-        Some(session)
+        Some((session, WaitEnd::TryAgain))
     }
 
     /// Takes an answer. Returns whether the connection can try its request again.
@@ -220,7 +234,7 @@ impl Decisions {
             return false;
         };
         wait.released = Some(now);
-        state.deadlines.remove(&(wait.end(), session));
+        state.deadlines.remove(&(wait.due, session));
         true
     }
 
@@ -240,16 +254,28 @@ impl Decisions {
         let Some(own) = state.sessions.get_mut(&session) else {
             return false;
         };
-        let must_wait = own.rehearsal.take().is_some_and(|it| it.is_incomplete);
-        if must_wait {
-            let wait = own.wait.get_or_insert(RequestWait::new(now));
-            wait.released = None;
-            state.deadlines.insert((wait.end(), session));
-        } else {
+        let rehearsal = own.rehearsal.take().unwrap_or_default();
+        let Some(due) = rehearsal.due else {
             // Another request of the connection may still wait: the answer to its question ends that.
             own.wait.take_if(|wait| wait.released.is_some());
-        }
-        must_wait
+            return false;
+        };
+        let wait = own.wait.get_or_insert(RequestWait::new(now));
+        state.deadlines.remove(&(wait.due, session));
+        let earlier = wait.released.take().map_or(wait.due, |_| wait.end);
+        wait.due = due.min(earlier).min(wait.end);
+        wait.is_of_client |= !rehearsal.is_for_news;
+        state.deadlines.insert((wait.due, session));
+        true
+    }
+
+    /// In the rest of the rehearsal, a question that fails is not repeated, and counts as refused.
+    pub(super) fn mark_as_news(&self, session: SessionId) {
+        self.with(session, |own| {
+            if let Some(rehearsal) = &mut own.rehearsal {
+                rehearsal.is_for_news = true;
+            }
+        });
     }
 
     /// The decisions that the rest of the rehearsal finds are kept as long as the connection.
@@ -324,49 +350,99 @@ impl SessionDecisions {
         unrehearsed: &mut Option<RightsQuestion>,
     ) -> bool {
         let (now, waiting_since) = (asking.now, self.wait.as_ref().map(|wait| wait.since));
-        let keeps = self.rehearsal.is_some_and(|it| it.keeps);
-        self.uses += 1;
-        let known = self.tables[right.table()].entries.get_mut(key);
-        let (mut is_permitted, mut is_valid) = (false, false);
-        if let Some(known) = known {
-            known.last_use = known.last_use.max(if keeps { u64::MAX } else { self.uses });
-            let is_awaited = waiting_since.is_some_and(|since| since <= known.decided);
-            if now < known.renewed || is_awaited {
-                self.lacks_answers |= known.has_failed && self.rehearsal.is_some();
+        let last_use = self.next_use();
+        let mut last = KnownDecision::default();
+        if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
+            known.last_use = known.last_use.max(last_use);
+            let is_awaited = waiting_since.is_some() && waiting_since <= known.decided;
+            if now < known.renewed.min(known.expires) || is_awaited {
                 return known.is_permitted;
             }
-            (is_permitted, is_valid) = (known.is_permitted, now < known.expires);
+            last = *known;
         } else if self.rehearsal.is_none() && !self.lacks_answers {
             *unrehearsed = Some(right.question(&self.vhost, None));
         }
-        if self.rehearsal.is_none() || is_valid {
-            if !is_permitted && self.wait.is_none() && self.rehearsal.is_none() {
-                self.tables[right.table()].evict();
-            }
-            return self.ask(asking, right, key).unwrap_or(is_permitted);
-        }
-        if (self.wait.as_ref()).is_some_and(|it| it.questions >= QUESTIONS_MAX || it.end() <= now) {
+        let must_wait = self.rehearsal.is_some() && !self.still_holds(&last, now);
+        if must_wait && self.gives_up(&last, now) {
             if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
-                known.is_permitted = false;
+                known.withdraw();
             }
             self.lacks_answers = true;
             return false;
         }
-        self.wait.get_or_insert(RequestWait::new(now));
-        let answer = self.ask(asking, right, key);
-        if let (None, Some(rehearsal)) = (answer, &mut self.rehearsal) {
-            rehearsal.is_incomplete = true;
+        if must_wait {
+            self.wait.get_or_insert(RequestWait::new(now));
+        } else if !last.is_permitted && self.wait.is_none() && self.rehearsal.is_none() {
+            self.tables[right.table()].evict();
         }
-        answer.unwrap_or(false)
+        let may_ask = last.renewed <= now && !self.rehearsal.is_some_and(|it| it.is_pausing);
+        if may_ask && self.ask(asking, right, key) {
+            // The result has moved `renewed` into the future, so this asks nothing.
+            return self.permits(asking, right, key, unrehearsed);
+        }
+        if must_wait {
+            self.wait_for(&last, now);
+        }
+        last.is_permitted && !must_wait
     }
 
-    /// Returns the answer if it is given at once.
-    fn ask(&mut self, asking: Asking<'_>, right: WantedRight<'_>, key: &[u8]) -> Option<bool> {
+    fn next_use(&mut self) -> u64 {
+        self.uses += 1;
+        if self.rehearsal.is_some_and(|it| it.keeps) {
+            u64::MAX
+        } else {
+            self.uses
+        }
+    }
+
+    /// Whether a request may use a decision without a new answer.
+    fn still_holds(&mut self, last: &KnownDecision, now: Millis) -> bool {
+        if now < last.expires || last.kept <= now {
+            return now < last.expires;
+        }
+        let is_silent = |it: &OpenQuestion| it.asked.plus(RENEWAL_WAIT_MS_MAX) <= now;
+        let has_waited = |it: &RequestWait| it.since.plus(RENEWAL_WAIT_MS_MAX) <= now;
+        if self.open.iter().any(is_silent) || self.wait.as_ref().is_some_and(has_waited) {
+            self.failing_until = now.plus(FAILING_MS);
+        }
+        now < last.renewed.max(self.failing_until)
+    }
+
+    /// Whether a rehearsal takes a right without an answer as refused.
+    fn gives_up(&self, last: &KnownDecision, now: Millis) -> bool {
+        let wait = self.wait.as_ref();
+        let has_failed = now < last.renewed || wait.is_some_and(|it| it.end <= now);
+        self.is_abandoned
+            || wait.is_some_and(|it| it.questions >= QUESTIONS_MAX)
+            || has_failed && self.rehearsal.is_some_and(|it| it.is_for_news)
+    }
+
+    /// Notes when the request that lacks this decision is tried again.
+    fn wait_for(&mut self, last: &KnownDecision, now: Millis) {
+        let (Some(wait), Some(rehearsal)) = (&mut self.wait, &mut self.rehearsal) else {
+            return;
+        };
+        let due = if now < last.renewed {
+            rehearsal.is_pausing = true;
+            if last.is_hopeless() {
+                wait.end = wait.end.min(now);
+            }
+            last.renewed
+        } else if now < last.kept {
+            wait.since.plus(RENEWAL_WAIT_MS_MAX)
+        } else {
+            wait.end
+        };
+        rehearsal.due = Some(rehearsal.due.map_or(due, |other| other.min(due)));
+    }
+
+    /// Returns whether the result has come at once.
+    fn ask(&mut self, asking: Asking<'_>, right: WantedRight<'_>, key: &[u8]) -> bool {
         // An asker that has lost a question must not block its place for ever.
         self.open
             .retain(|it| asking.now < it.asked.plus(WAIT_MS_MAX));
         if self.open.len() == OPEN_MAX || self.open.iter().any(|it| *it.key == *key) {
-            return None;
+            return false;
         }
         if let (Some(wait), Some(_)) = (&mut self.wait, self.rehearsal) {
             wait.questions += 1;
@@ -378,79 +454,42 @@ impl SessionDecisions {
                 asked: asking.now,
                 is_void: false,
             });
-            return None;
+            return false;
         };
-        Some(self.record(right, key, decision, asking.now))
+        self.record(right, key, decision, asking.now);
+        true
     }
 
-    /// Returns whether the right is permitted from now on.
     fn record(
         &mut self,
         right: WantedRight<'_>,
         key: &[u8],
         decision: RightsDecision,
         now: Millis,
-    ) -> bool {
-        let table = &mut self.tables[right.table()];
-        let (known, has_failed) = (
-            table.entries.get_mut(key),
-            decision.answer == RightsAnswer::Failed,
-        );
-        let last_use = match known {
-            Some(known) if has_failed && now < known.expires => {
-                known.renewed = known.expires.min(now.plus(TTL_MS_MIN));
-                return known.is_permitted;
-            }
-            Some(known) => known.last_use,
-            None => {
-                table.bytes += ENTRY_BYTES + key.len();
-                self.uses
-            }
+    ) {
+        self.failing_until = if decision.is_answer() {
+            now
+        } else {
+            now.plus(FAILING_MS)
         };
-        let is_permitted = decision.answer == RightsAnswer::Allow;
-        let ttl_ms = decision.ttl_ms.clamp(TTL_MS_MIN, u32::MAX.into());
-        let keeps = self.rehearsal.is_some_and(|it| it.keeps);
-        self.lacks_answers |= has_failed && self.rehearsal.is_some();
-        let known = KnownDecision {
-            is_permitted,
-            has_failed,
-            decided: now,
-            renewed: now.plus(if is_permitted { ttl_ms / 4 * 3 } else { ttl_ms }),
-            expires: now.plus(ttl_ms),
-            last_use: if keeps { u64::MAX } else { last_use },
-        };
-        table.entries.insert(key.into(), known);
-        is_permitted
+        let last_use = self.next_use();
+        let known = self.tables[right.table()].entry(key);
+        known.last_use = known.last_use.max(last_use);
+        known.record(decision, now);
     }
 }
 
 impl RequestWait {
     fn new(since: Millis) -> RequestWait {
+        let end = since.plus(WAIT_MS_MAX);
         RequestWait {
             since,
+            end,
+            due: end,
             questions: 0,
+            is_of_client: false,
             released: Some(since),
         }
-    }
-
-    fn end(&self) -> Millis {
-        self.since.plus(WAIT_MS_MAX)
-    }
-}
-
-impl DecisionTable {
-    /// Removes the half that was used longest ago, if the table is full.
-    #[inline]
-    fn evict(&mut self) {
-        if self.bytes <= TABLE_BYTES_MAX {
-            return;
-        }
-        let mut uses = Vec::from_iter(self.entries.values().map(|it| it.last_use));
-        let middle = uses.len() / 2;
-        let (_, median, _) = uses.select_nth_unstable(middle);
-        let newest_evicted = (*median).min(u64::MAX - 1);
-        self.entries.retain(|_, it| it.last_use > newest_evicted);
-        self.bytes = self.entries.keys().map(|key| ENTRY_BYTES + key.len()).sum();
     }
 }
 

@@ -44,8 +44,8 @@ impl Rights {
             })
     }
 
-    /// Whether the last rehearsal has ended without some answers: the backend has failed, or they were too many. A
-    /// request that would leave out what is refused, without a word, must fail then.
+    /// Whether the last rehearsal has ended without some answers: they were too many, or the backend has failed for
+    /// [news](Rehearsal::mark_as_news). A request that would leave out what is refused, without a word, must fail then.
     pub fn lacks_answers(&self, cx: &Context<'_>) -> bool {
         self.is_asked() && cx.decisions.lacks_answers(self.session)
     }
@@ -134,6 +134,12 @@ impl Rehearsal<'_, '_> {
     pub fn generated_name(&self, prefix: &str) -> String {
         let bits = self.cx.decisions.name_bits(self.rights.session, None);
         name_with(prefix, bits.unwrap_or_default())
+    }
+
+    /// The following checks are for news that the server passes on, such as an advisory. The client has not asked for
+    /// it, so a backend that fails must not hold up or close its connection.
+    pub fn mark_as_news(&self) {
+        self.cx.decisions.mark_as_news(self.rights.session);
     }
 
     /// The decisions for the following checks are needed again when the connection ends.

@@ -68,6 +68,11 @@ impl<'t> StoredRights<'t> {
         outside.unwrap_or(!matches!(self.access, NamespaceAccess::Refused))
     }
 
+    /// Whether a check was refused only because the backend has not answered.
+    pub fn lacks_answers(&self) -> bool {
+        self.has_failed.get()
+    }
+
     /// What the backend or the grants say. `None` if the rights of the user are stored.
     fn outside(
         &self,
@@ -82,7 +87,7 @@ impl<'t> StoredRights<'t> {
         }
         let vhost = self.names.topology().namespace_name(self.names.namespace());
         let decision = asker.ask_and_wait(&right.question(&vhost.into(), None));
-        self.has_failed.set(decision.answer == RightsAnswer::Failed);
+        self.has_failed.set(!decision.is_answer());
         Some(decision.answer == RightsAnswer::Allow)
     }
 

@@ -17,6 +17,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
+use super::repeated_binds::BindGate;
 use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome};
 use crate::Secret;
 
@@ -41,6 +42,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> DirectoryStream for T {}
 pub(super) struct BindCredentials {
     name: LdapDn,
     password: Secret,
+    /// `None` in a client's own login.
+    pub gate: Option<Arc<BindGate>>,
 }
 
 /// How connections are made.
@@ -67,11 +70,19 @@ impl BindCredentials {
                 .text()
                 .is_some_and(|it| !it.is_empty() && !it.starts_with('\0'));
         let password = password.clone();
-        is_usable.then_some(BindCredentials { name, password })
+        is_usable.then_some(BindCredentials {
+            name,
+            password,
+            gate: None,
+        })
     }
 
     pub fn name(&self) -> &LdapDn {
         &self.name
+    }
+
+    pub fn password(&self) -> &Secret {
+        &self.password
     }
 }
 

@@ -4,6 +4,7 @@
 //! - `groups`: its groups, also through others, and the rights that the settings give them.
 //! - `queries`: RabbitMQ's queries, in place of those rights.
 //! - `pool`, `connection`, `search`: the servers and the protocol. `dn`: compares names.
+//! - `repeated_binds`: keeps a changed password from locking its account.
 //!
 //! Invariants:
 //! - A client's text is never parsed: it gets into a filter as a value, and into a DN escaped.
@@ -17,6 +18,7 @@ mod dn;
 mod groups;
 mod pool;
 mod queries;
+mod repeated_binds;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -33,6 +35,7 @@ use crate::{
 };
 use connection::{BindCredentials, DirectoryTransport};
 use pool::{DirectoryPool, DirectorySession, Searcher};
+use repeated_binds::BindGates;
 use user::DirectoryUser;
 
 struct LdapBackend(Arc<LdapDirectory>);
@@ -40,6 +43,7 @@ struct LdapBackend(Arc<LdapDirectory>);
 struct LdapDirectory {
     config: LdapConfig,
     pool: DirectoryPool,
+    gates: BindGates,
     search_account: Option<BindCredentials>,
     query_account: Option<BindCredentials>,
 }
@@ -71,9 +75,11 @@ impl LdapBackend {
         let servers = config.servers.iter();
         let servers = servers.map(|it| (it.to_string(), (**it).clone())).collect();
         let idle_max = Duration::from_millis(config.idle_ms);
+        let gates = BindGates::default();
         let account = |dn: &Option<String>, password: &Option<StorePassword>| {
             let password = Secret::new(password.as_ref()?.0.as_bytes());
-            BindCredentials::new(LdapDn::trusted(dn.clone()?), &password)
+            let credentials = BindCredentials::new(LdapDn::trusted(dn.clone()?), &password)?;
+            Some(gates.guarded(credentials))
         };
         let search_account = account(&config.search_dn, &config.search_password);
         let query_account = account(&config.query_dn, &config.query_password);
@@ -82,6 +88,7 @@ impl LdapBackend {
             pool: DirectoryPool::new(servers, transport, config.connections, idle_max),
             query_account: query_account.or(search_account.clone()),
             search_account,
+            gates,
         }))
     }
 

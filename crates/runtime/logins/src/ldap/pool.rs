@@ -13,11 +13,14 @@ use config::logins::ldap::LdapServer;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::connection::{BindCredentials, DirectoryConnection, DirectoryTransport};
+use super::repeated_binds::BindRetry;
 use super::search::{DirectorySearch, SearchOutcome};
 use crate::{BackendFailure, Steps};
 
 /// How long a server that has failed is tried only after the others.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
+/// In Active Directory's refusal of a bind: the account is deleted, is disabled, or has expired.
+const CLOSED_ACCOUNT_REMARKS: [&str; 3] = ["data 525", "data 533", "data 701"];
 
 /// Who makes a request.
 #[derive(Clone, Copy)]
@@ -150,6 +153,12 @@ impl DirectorySession<'_> {
         if self.permit.is_none() {
             self.permit = pool.sessions.acquire().await.ok();
         }
+        let retry = match searcher {
+            _ if self.steps.is_recorded() => BindRetry::Now,
+            Searcher::User(_) => BindRetry::Never,
+            Searcher::Service(_) | Searcher::Anonymous => BindRetry::AfterPause,
+        };
+        let gating = (retry, pool.transport.timeout / 2);
         let mut open = self.held.take().or_else(|| pool.take_idle());
         let (mut untried, mut failures) = (Vec::from_iter(0..pool.servers.len()), Vec::new());
         loop {
@@ -167,7 +176,7 @@ impl DirectorySession<'_> {
             };
             self.awaited = Some(server);
             let why = match made {
-                Ok(mut pooled) => match pooled.request(searcher, search).await {
+                Ok(mut pooled) => match pooled.request(searcher, search, gating).await {
                     Ok(answer) => {
                         (self.held, self.awaited) = (Some(pooled), None);
                         return answer;
@@ -222,6 +231,7 @@ impl PooledConnection {
         &mut self,
         searcher: Searcher<'_>,
         search: Option<&DirectorySearch>,
+        (retry, wait_max): (BindRetry, Duration),
     ) -> Result<Result<SearchOutcome, BackendFailure>, String> {
         let name = |credentials: &BindCredentials| credentials.name().as_str().to_owned();
         let (wanted, credentials) = match searcher {
@@ -230,8 +240,21 @@ impl PooledConnection {
             Searcher::User(it) => (BoundAs::User(name(it)), Some(it)),
         };
         if self.bound != wanted || search.is_none() {
+            let gate = credentials.and_then(|it| it.gate.as_deref());
+            let entered = match gate {
+                Some(gate) => gate.enter(retry, wait_max).await,
+                None => Ok(None),
+            };
+            let _first = match entered {
+                Ok(permit) => permit,
+                Err(why) => return Ok(Err(refusal(searcher, &why))),
+            };
             self.bound = BoundAs::Unknown;
-            if let Err(why) = self.connection.bind(credentials).await? {
+            let result = self.connection.bind(credentials).await?;
+            if let Some(gate) = gate {
+                gate.record(&result);
+            }
+            if let Err(why) = result {
                 return Ok(Err(refusal(searcher, &why)));
             }
             self.bound = wanted;
@@ -245,7 +268,12 @@ impl PooledConnection {
 
 fn refusal(searcher: Searcher<'_>, why: &str) -> BackendFailure {
     let text = |name: String| format!("the directory refuses the bind as {name}: {why}");
+    let is_closed = CLOSED_ACCOUNT_REMARKS.iter().any(|it| why.contains(it));
     match searcher {
+        // A changed password, or a lock that others have caused, says nothing about the user's rights.
+        Searcher::User(user) if user.gate.is_some() && !is_closed => {
+            BackendFailure::Lapsed(text(user.name().to_string()))
+        }
         Searcher::User(user) => BackendFailure::Refused(text(user.name().to_string())),
         Searcher::Service(account) => BackendFailure::Unavailable(text(format!(
             "the account for searches, {}",

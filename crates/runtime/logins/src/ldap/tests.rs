@@ -17,6 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 use crate::AccountRights;
 
+mod events;
 #[path = "../../../../../fuzz/targets/ldap.rs"]
 mod fuzz_target;
 

@@ -62,7 +62,7 @@ impl LdapDirectory {
             }
         };
         let is_needed = self.config.query_account() == QueryAccount::User;
-        let credentials = is_needed.then_some(credentials);
+        let credentials = is_needed.then(|| self.gates.guarded(credentials));
         Ok(DirectoryUser {
             credentials,
             ..user

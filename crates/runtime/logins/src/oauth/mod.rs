@@ -23,6 +23,7 @@ mod sign_on;
 mod tests;
 mod token;
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -109,6 +110,16 @@ impl LoginBackend for OauthBackend {
 
     fn outage(&self) -> Option<String> {
         (self.audiences.iter()).find_map(|it| it.provider.lack_of_keys())
+    }
+
+    fn succeed(&self, former: &dyn LoginBackend) {
+        let former: &dyn Any = former;
+        let audiences = former
+            .downcast_ref::<OauthBackend>()
+            .map(|it| &it.audiences);
+        for (new, old) in self.audiences.iter().zip(audiences.into_iter().flatten()) {
+            new.provider.succeed(&old.provider);
+        }
     }
 
     fn sign_ons(&self) -> &[Arc<SignOn>] {

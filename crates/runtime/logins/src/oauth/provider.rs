@@ -103,6 +103,18 @@ impl Provider {
         Ok(provider)
     }
 
+    /// Uses the keys that `former` has fetched until a fetch succeeds, so that a reload needs no provider.
+    pub fn succeed(&self, former: &Provider) {
+        let (keys, issuers) = {
+            let old = former.published();
+            (old.keys.clone(), old.issuers.clone())
+        };
+        let mut published = self.published();
+        if published.keys.is_empty() {
+            (published.keys, published.issuers) = (keys, issuers);
+        }
+    }
+
     pub fn has_issuer(&self, issuer: Option<&str>) -> bool {
         let published = self.published();
         let mut known = self.issuers.iter().chain(&published.issuers);

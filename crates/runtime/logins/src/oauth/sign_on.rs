@@ -251,7 +251,7 @@ impl SignOn {
                 identity: text("id_token"),
                 home: home.to_owned(),
             }),
-            (400..500, _, Some(error)) => Err(SignOnFailure::Refused(format!(
+            (400..=403, _, Some(error)) => Err(SignOnFailure::Refused(format!(
                 "the provider answers {}: {}",
                 shown(&error),
                 shown(&text("error_description").unwrap_or_default())

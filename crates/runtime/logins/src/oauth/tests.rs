@@ -405,3 +405,20 @@ fn a_regular_expression_must_match_the_whole_name() {
     let permitted = ["a", "b", "ab", "xb", "c"].map(|name| matches(&rights.grants, name));
     assert_eq!(permitted, [true, true, false, false, false]);
 }
+
+#[tokio::test]
+async fn a_reload_keeps_the_keys_of_a_provider_that_is_down() {
+    let key = TestKey::new();
+    let (old, _) = provided(json!([key.jwk("k")]), 600).await;
+    let token = key.token("k", json!({}));
+    assert_eq!(outcome(&old, &token).await, "user ann");
+    let (new, _) = provided(json!([]), 600).await;
+    let mut config = config::logins::LoginsConfig::default();
+    config.oauth.audience = Some("a".into());
+    let service = crate::LoginService::default();
+    for backend in [&old, &new] {
+        let chains = service.prepare_with(&config, |_| Ok(Arc::clone(backend)));
+        service.install(chains.unwrap());
+    }
+    assert_eq!(outcome(&new, &token).await, "user ann");
+}

@@ -298,6 +298,7 @@ impl Authenticator<'_> {
         }
         Denied {
             remedy: remedy.map(Box::from),
+            is_unavailable: false,
         }
     }
 
@@ -400,6 +401,7 @@ impl Access for Authenticator<'_> {
                 true if trust.is_near(address) => Ok(()),
                 true => Err(Denied {
                     remedy: trust.remedy_for(address).map(Box::from),
+                    is_unavailable: false,
                 }),
                 false => Err(Denied::default()),
             })

@@ -164,7 +164,10 @@ impl Authenticator<'_> {
         {
             return Err(self.deny(peer, name, TOO_MANY_FAILURES, None));
         }
-        let admission = (login.result).map_err(|it| self.deny(peer, name, &it.reason, None))?;
+        let admission = (login.result).map_err(|refusal| Denied {
+            is_unavailable: refusal.is_unavailable,
+            ..self.deny(peer, name, &refusal.reason, None)
+        })?;
         let from = Some(peer.remote.ip()).filter(|_| !peer.is_loopback());
         let remote = &self.rules.remote;
         let checked = match !is_of_activemq(peer) && admission.user.has_tag(ACTIVEMQ_ONLY_TAG) {
