@@ -31,10 +31,11 @@ user_filter = "(&(mail=*@example.*)(|(uid=${{username}})(mail=${{username}})(uid
 
 
 @contextlib.contextmanager
-def server(s, urls, settings, password=SERVICE[1], timeout_ms=30_000, sections=""):
+def server(s, urls, settings, password=SERVICE[1], timeout_ms=30_000, sections="", **variables):
     text = f"logins.timeout_ms = 90000\n[logins.ldap]\nservers = {urls}\ntimeout_ms = {timeout_ms}\n{settings}{RIGHTS}"
     text += sections
-    with contextlib.closing(logins_brokers.troika(s, {"troika.toml": text, "password": f"{password}\n"})) as broker:
+    files = {"troika.toml": text, "password": f"{password}\n"}
+    with contextlib.closing(logins_brokers.troika(s, files, **variables)) as broker:
         yield broker.wait()
         s.check("s3cret" not in broker.output(), "a password is in the log")
 
@@ -82,6 +83,17 @@ def mistakes(s, slapd):
     s.ok("an unknown authority, another name, and a wrong password of the account")
 
 
+def authority_of_the_system(s, slapd):
+    url = f"ldaps://localhost:{slapd.tls_port}"
+    with server(s, [url], BY_PATTERN, SSL_CERT_FILE=str(slapd.ca)) as broker:
+        s.equal("allowed", broker.amqp(("ann", PASSWORD)), "a login")
+    with contextlib.closing(Slapd(s)) as other:
+        settings = f"{BY_PATTERN}\ntls.ca = '{other.ca}'"
+        with server(s, [url], settings, SSL_CERT_FILE=str(slapd.ca)) as broker:
+            s.equal("login refused", broker.amqp(("ann", PASSWORD)), "a login with another authority in tls.ca")
+    s.ok("SSL_CERT_FILE counts unless an authority is configured")
+
+
 def rules_of_activemq(s, slapd):
     rule = "[[activemq.authorization]]\nqueue = 'ann-1'\nadmin = ['developers']\n"
     with server(s, [f"ldap://localhost:{slapd.port}"], BY_PATTERN, sections=rule) as broker:
@@ -111,7 +123,7 @@ def failing_servers(s, first):
 
 def directory(s):
     with contextlib.closing(Slapd(s)) as slapd:
-        for part in (groups_and_spellings, mistakes, rules_of_activemq, failing_servers):
+        for part in (groups_and_spellings, mistakes, authority_of_the_system, rules_of_activemq, failing_servers):
             part(s, slapd)
 
 

@@ -25,6 +25,7 @@ use api::names::NOT_ADMINISTRATOR;
 use api::request::{ControlRequest, ERROR_KINDS};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use config::authorities::SystemAuthorities;
 use config::toml_mistake;
 use rustls::crypto::aws_lc_rs;
 use serde::Deserialize;
@@ -58,7 +59,7 @@ struct ServerProfile {
     token_file: Option<PathBuf>,
     token_variable: Option<String>,
     token_command: Option<Vec<String>>,
-    /// The certificates to trust, in PEM. Default: those that browsers trust.
+    /// The certificates to trust, in PEM. Default: the system's authorities.
     ca: Option<PathBuf>,
     /// A client certificate in PEM, for a server that requires one.
     certificate: Option<PathBuf>,
@@ -197,7 +198,12 @@ fn certificates(file: &Path) -> Result<Vec<Certificate<'static>>, CommandFailure
     }
 }
 
-/// A client that trusts the certificates of `ca`, or else those that browsers trust.
+/// In DER. Without any, the public ones in the binary count. As in OpenSSL, a file that cannot be read is left out.
+pub(crate) fn system_authorities() -> Vec<Vec<u8>> {
+    SystemAuthorities::find().read(|_, _| {})
+}
+
+/// A client that trusts the certificates of `ca`, or else the system's authorities.
 pub(crate) fn http_agent(ca: Option<&Path>) -> Result<Agent, CommandFailure> {
     agent_with(ca, None)
 }
@@ -205,7 +211,15 @@ pub(crate) fn http_agent(ca: Option<&Path>) -> Result<Agent, CommandFailure> {
 fn agent_with(ca: Option<&Path>, identity: Option<ClientCert>) -> Result<Agent, CommandFailure> {
     let trusted = match ca {
         Some(file) => RootCerts::Specific(Arc::new(certificates(file)?)),
-        None => RootCerts::WebPki,
+        None => match system_authorities() {
+            found if found.is_empty() => RootCerts::WebPki,
+            found => {
+                let owned = found
+                    .iter()
+                    .map(|der| Certificate::from_der(der).to_owned());
+                RootCerts::Specific(Arc::new(owned.collect()))
+            }
+        },
     };
     let tls = TlsConfig::builder()
         .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))

@@ -8,6 +8,7 @@
 
 pub mod activemq;
 mod affiliation;
+pub mod authorities;
 mod bridges;
 mod broker_names;
 mod cluster;

@@ -25,7 +25,7 @@ pub(crate) enum OtlpProtocol {
     Grpc,
 }
 
-/// The PEM files for a collector with TLS. Without `ca`, the public authorities are trusted.
+/// The PEM files for a collector with TLS. Without `ca`, the system's authorities are trusted.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct CollectorFiles {
     pub ca: Option<String>,

@@ -21,7 +21,7 @@ section! {
     /// All files are in PEM format, or are key stores of Java.
     pub struct BridgesTlsConfig {
         /// A bridge trusts the authorities in this file, unless its URI names others.
-        ca: Option<String>, unset("the public authorities");
+        ca: Option<String>, unset("the system's authorities");
         /// A bridge presents the client certificate in this file, unless its URI names another.
         certificate: Option<String>;
         /// This file has the private key of `bridges.tls.certificate`.

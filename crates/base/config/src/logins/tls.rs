@@ -8,7 +8,7 @@ section! {
     /// All files are in PEM format, or are key stores of Java.
     pub struct LoginTlsConfig {
         /// The backend's certificate must come from an authority in this file.
-        ca: Option<String>, unset("the public authorities");
+        ca: Option<String>, unset("the system's authorities");
         /// The server presents the client certificate in this file to the backend.
         certificate: Option<String>;
         /// This file has the private key of the client certificate.

@@ -15,6 +15,7 @@ use stream::{OffsetSpec, StreamLogin, StreamSubscriber, SubscriberEvent};
 use crate::migrate::source::MoveName;
 use crate::migrate::url::SourceAccess;
 use crate::output::shown_text;
+use crate::remote::system_authorities;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
@@ -43,7 +44,14 @@ fn with_tls(socket: TcpStream, host: &str, ca: Option<&Path>) -> io::Result<Box<
             let certificates = CertificateDer::pem_file_iter(file).map_err(io::Error::other)?;
             roots.add_parsable_certificates(certificates.flatten());
         }
-        None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
+        None => {
+            roots.add_parsable_certificates(
+                system_authorities().into_iter().map(CertificateDer::from),
+            );
+            if roots.is_empty() {
+                roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+            }
+        }
     }
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let builder = builder.with_safe_default_protocol_versions();

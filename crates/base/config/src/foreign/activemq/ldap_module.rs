@@ -63,7 +63,7 @@ impl XmlTranslator<'_> {
             .filter(|it| module.option(it).is_some());
         match Vec::from_iter(unread).join(", ") {
             _ if has_tls && self.settings.get(ca).is_none() => KeyOutcome::Changed(format!(
-                "the public authorities are trusted, not Java's cacerts; {ca} names others"
+                "the system's authorities are trusted, not Java's cacerts; {ca} names others"
             )),
             unread if unread.is_empty() => KeyOutcome::Taken("[logins.ldap]".into()),
             unread => KeyOutcome::Changed(format!("like ActiveMQ, Troika does not read {unread}")),

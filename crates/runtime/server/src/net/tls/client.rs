@@ -1,15 +1,16 @@
 //! TLS for the connections that this server dials.
 //!
-//! Connections with the same files share their settings: the public authorities alone take tens of
-//! kilobytes. A new connection uses the newest files.
+//! Connections with the same files share their settings. A new connection uses the newest files, also of the system's
+//! authorities.
 //!
 //! Caveats: no revocation lists; no resumption.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use config::authorities::SystemAuthorities;
 use config::logins::LoginTlsConfig;
 use config::{BridgesTlsConfig, StorePassword, TlsConfig, TlsVersion};
 use gateway::dial::{EndpointTls, HandshakeOptions, TlsVersionChoice};
@@ -122,7 +123,7 @@ impl ClientFiles {
     fn verifier(&self) -> Result<PeerVerifier, String> {
         let file = match &self.ca {
             _ if self.skips_verification => return Ok(PeerVerifier::AnyCertificate),
-            None => return Ok(PeerVerifier::of_public_authorities()),
+            None => return Ok(PeerVerifier::of_system()),
             Some(file) => file,
         };
         let certificates =
@@ -165,7 +166,7 @@ fn read_identity(certificate: &str, key: &str, stores: &TlsConfig) -> Result<Cer
     }
 }
 
-/// Reads the settings for a peer that is no bridge. Without `ca`, the public authorities are trusted.
+/// Reads the settings for a peer that is no bridge. Without `ca`, the system's authorities are trusted.
 pub fn read_client_files(
     ca: Option<&str>,
     certificate: Option<&str>,
@@ -228,7 +229,9 @@ impl ClientSettings {
         let name = ServerName::try_from(name.to_owned());
         let name = name.map_err(|_| "no certificate can have its name")?;
         let paths = files.ca.iter().chain(files.identity.iter().flatten());
-        let versions = FileVersions::of_paths(paths.map(Path::new));
+        let system = files.ca.is_none().then(SystemAuthorities::find);
+        let of_system = system.iter().flat_map(|it| &it.files).map(PathBuf::as_path);
+        let versions = FileVersions::of_paths(paths.map(Path::new).chain(of_system));
         let known = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let found = known().get(&files).cloned();
         let config = match found.filter(|(read, _)| *read == versions) {

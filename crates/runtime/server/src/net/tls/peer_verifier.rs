@@ -9,8 +9,10 @@
 //!
 //! Caveat: a name counts only among the subject's alternative names, not as its common name.
 
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use config::authorities::SystemAuthorities;
 use gateway::dial::HandshakeOptions;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -21,25 +23,43 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
 use super::client_verifier::{check_validity, verify_tls12_signature, verify_tls13_signature};
+use super::files::FileVersions;
 use super::provider;
 
 pub(super) const TOO_DEEP: &str =
     "its chain of certificates is longer than the option depth allows";
 
-#[derive(Debug)]
+/// That of the system's authorities, which take hundreds of kilobytes, with the versions of their files.
+static OF_SYSTEM: Mutex<Option<(FileVersions, PeerVerifier)>> = Mutex::new(None);
+
+#[derive(Clone, Debug)]
 pub(super) enum PeerVerifier {
     AnyCertificate,
     Trusted {
         webpki: Arc<WebPkiServerVerifier>,
-        listed: Vec<CertificateDer<'static>>,
+        listed: Arc<[CertificateDer<'static>]>,
         options: HandshakeOptions,
     },
 }
 
 impl PeerVerifier {
-    pub fn of_public_authorities() -> PeerVerifier {
-        let roots = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
-        PeerVerifier::trusting(roots, Vec::new()).expect("there are public authorities")
+    /// Trusts the system's authorities, and the public ones in the binary: the container image has no bundle.
+    pub fn of_system() -> PeerVerifier {
+        let system = SystemAuthorities::find();
+        let versions = FileVersions::of_paths(system.files.iter().map(PathBuf::as_path));
+        let mut known = OF_SYSTEM.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, verifier)) = known.as_ref().filter(|(read, _)| *read == versions) {
+            return verifier.clone();
+        }
+        let listed = system.read(|file, reason| {
+            tracing::warn!(file = %file.display(), reason, "a file of the system's authorities is left out");
+        });
+        let listed = Vec::from_iter(listed.into_iter().map(CertificateDer::from));
+        let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        roots.add_parsable_certificates(listed.iter().cloned());
+        let verifier = PeerVerifier::trusting(roots, listed).expect("there are public authorities");
+        *known = Some((versions, verifier.clone()));
+        verifier
     }
 
     /// `None` if none of them can be used. A system's bundle may have some that rustls cannot use.
@@ -58,7 +78,7 @@ impl PeerVerifier {
         let options = HandshakeOptions::default();
         Some(PeerVerifier::Trusted {
             webpki,
-            listed,
+            listed: listed.into(),
             options,
         })
     }
