@@ -236,7 +236,8 @@ impl Chain {
         let login = login.map_err(failed(step.login, is_guess))?;
         let mut rights = None;
         if step.rights != step.login {
-            let found = self.find(step.rights, Some(login.name()), &request).await;
+            let name = name_for_rights(step, login.name(), &request);
+            let found = self.find(step.rights, Some(name), &request).await;
             let found = found.and_then(|found| match &found {
                 Known::Stored(user) if step.login.is_outside() && !(request.lends_rights)(user) => {
                     let reason = "a built-in user gives its rights to no outside name";
@@ -433,6 +434,19 @@ impl ChainRefusal {
             }
         }
     }
+}
+
+/// A directory takes a name in any case, and stored users do not. So the stored user may be spelt as the directory has
+/// it, as the client has typed it, or in lower case.
+fn name_for_rights<'a>(step: ChainStep, proven: &'a str, request: &'a ChainRequest) -> &'a str {
+    if step.login != BackendKind::Ldap || step.rights.is_outside() {
+        return proven;
+    }
+    let (typed, lower) = (request.attempt.name.as_str(), proven.to_lowercase());
+    let spellings = [proven, typed, lower.as_str()].into_iter();
+    let mut spellings = spellings.filter(|name| name.to_lowercase() == lower);
+    let stored = spellings.find_map(|name| request.users.user(name));
+    stored.map_or(proven, |user| &*user.name)
 }
 
 /// An empty password is an anonymous bind in LDAP, and may be a certificate's login to an HTTP service.

@@ -41,7 +41,7 @@ impl Planted {
             },
             expires: (name == "expired").then_some(SystemTime::UNIX_EPOCH),
         };
-        let is_known = ["ann", "guest", "expired"].contains(&name);
+        let is_known = ["ann", "Ann", "Guest", "guest", "expired"].contains(&name);
         let unknown = || BackendFailure::Refused("unknown".into());
         is_known.then_some(account).ok_or_else(unknown)
     }
@@ -170,6 +170,9 @@ fn the_first_step_that_admits_decides_and_later_ones_see_no_password() {
         ("ldap internal", "ann", "panic", "refused", "ldap"),
         ("ldap+internal", "ann", "ldap", "ldap+internal stored ann of-ldap", "ldap"),
         ("ldap+internal", "guest", "ldap", "refused", "ldap"),
+        ("ldap+internal", "Ann", "ldap", "ldap+internal stored ann of-ldap", "ldap"),
+        ("ldap+internal", "Guest", "ldap", "refused", "ldap"),
+        ("http+internal", "Ann", "http", "refused", "http"),
         ("internal+ldap", "ann", "internal", "internal+ldap stored ann of-ldap", ""),
         ("internal+http", "ann", "internal", "internal+http stored ann", ""),
         ("http+ldap", "ann", "http", "http+ldap outside ann of-http,of-ldap", "http"),
@@ -601,4 +604,12 @@ fn only_a_status_that_blames_the_request_is_a_refusal() {
             assert_eq!(refusal.is_unavailable, expected == RightsAnswer::Failed);
         }
     }
+}
+
+#[test]
+fn a_stored_user_keeps_the_case_of_its_name_behind_a_directory() {
+    let (service, _) = planted("ldap+internal", LoginsConfig::default());
+    let mut request = request("Ann", "ldap");
+    (request.users).apply(&TopologyFact::UserSet(UserSpec::created("Ann")));
+    assert_eq!(run(&service, request).unwrap().user.name(), "Ann");
 }

@@ -8,11 +8,14 @@ use config::logins::ldap::unescaped;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct ComparableDn(Vec<Vec<(String, String)>>);
 
+/// With single blanks between its words.
+pub(super) fn spaced(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
 /// In lower case, with single blanks between its words.
 pub(super) fn folded(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace())
-        .join(" ")
-        .to_lowercase()
+    spaced(text).to_lowercase()
 }
 
 /// The attributes and values of each part of a DN (RFC 4514).

@@ -241,7 +241,7 @@ async fn no_bind_has_an_empty_name_or_password() {
     assert_eq!(server.count(), 0);
     assert_eq!(
         log_in(&backend, "CORP\\Ann ", "a").await.unwrap().name,
-        "corp\\ann"
+        "CORP\\Ann"
     );
 }
 

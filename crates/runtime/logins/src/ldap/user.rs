@@ -1,13 +1,13 @@
 //! Finds the entry of a name, and checks its password.
 //!
 //! A directory takes `Ann`, `ann ` and `ａｎｎ` for one name. So that they are one user here, too, the user gets the
-//! name as its entry spells it. If the entry cannot be read, it gets the typed name in lower case.
+//! name as its entry spells it. If the entry cannot be read, it keeps the case that was typed, as in RabbitMQ.
 
 use config::logins::ldap::{LdapDn, LdapTemplate, LdapValues, QueryAccount, SearchFilter};
 
 use super::LdapDirectory;
 use super::connection::BindCredentials;
-use super::dn::{components, folded, own_value};
+use super::dn::{components, folded, own_value, spaced};
 use super::pool::{DirectorySession, Searcher};
 use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled, filter_text};
 use crate::{BackendFailure, Secret};
@@ -166,7 +166,7 @@ async fn by_pattern(
     session: &mut DirectorySession<'_>,
 ) -> Result<DirectoryUser, BackendFailure> {
     let mut user = DirectoryUser {
-        name: folded(typed),
+        name: spaced(typed),
         has_entry: false,
         dn: pattern.dn(&LdapValues::of_user(typed)),
         credentials: None,
@@ -209,7 +209,7 @@ fn spelling(
     naming: Option<(&str, (&str, &str))>,
     typed: &str,
 ) -> Result<String, BackendFailure> {
-    let typed = folded(typed);
+    let typed = spaced(typed);
     let Some((attribute, (before, after))) = naming else {
         return Ok(typed);
     };
@@ -219,7 +219,10 @@ fn spelling(
         (start.eq_ignore_ascii_case(before) && end.eq_ignore_ascii_case(after)).then_some(name)
     });
     let names = Vec::from_iter(names);
-    match (names.iter().find(|name| folded(name) == typed), &names[..]) {
+    match (
+        names.iter().find(|name| folded(name) == folded(&typed)),
+        &names[..],
+    ) {
         (Some(name), _) | (None, [name]) => Ok((*name).to_owned()),
         (None, []) => Ok(typed),
         (None, _) => refused(format!(
