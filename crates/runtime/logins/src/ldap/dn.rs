@@ -35,6 +35,14 @@ pub(super) fn own_value(dn: &str) -> Option<String> {
     Some(components(dn).next()?.swap_remove(0).1)
 }
 
+/// The last parts of a DN that name its domain, such as `dc=example,dc=com`, or else its last part.
+pub(super) fn domain_of(dn: &str) -> String {
+    let parts = Vec::from_iter(split(dn, ','));
+    let is_domain = |part: &&&str| folded(part).starts_with("dc=");
+    let count = parts.iter().rev().take_while(is_domain).count().max(1);
+    parts[parts.len() - count..].join(",")
+}
+
 fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut is_escaped = false;
     text.split(move |letter| {

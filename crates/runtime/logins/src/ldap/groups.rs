@@ -1,6 +1,6 @@
 //! The groups of a user, also those that it is in through others, and what the settings give them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use broker::topology::Action;
 use config::activemq::GROUP_TAG_PREFIX;
@@ -12,7 +12,7 @@ use gateway::access::{Grant, GrantPattern, Grants};
 use ldap3_proto::proto::LdapFilter;
 
 use super::LdapDirectory;
-use super::dn::{ComparableDn, folded, own_value};
+use super::dn::{ComparableDn, components, domain_of, folded, own_value};
 use super::pool::{DirectorySession, Searcher};
 use super::search::{DirectoryEntry, DirectorySearch, SearchOutcome, filled};
 use super::user::DirectoryUser;
@@ -128,16 +128,77 @@ pub(super) async fn attribute(
 ) -> Result<Vec<String>, BackendFailure> {
     let search = DirectorySearch::of_entry(dn).reading([name]);
     match session.search(searcher, &search).await? {
-        SearchOutcome::Found(found) => match found.first() {
-            Some(entry) if entry.is_partial() || entry.values(name).len() > GROUPS_MAX => {
-                let why = format!("{} has too many values of {name}", entry.dn);
-                Err(BackendFailure::Refused(why))
-            }
-            Some(entry) => Ok(entry.values(name).to_vec()),
-            None => Ok(Vec::new()),
-        },
+        SearchOutcome::Found(found) => found
+            .first()
+            .map_or(Ok(Vec::new()), |it| all_values(it, name)),
         SearchOutcome::NoBase(_) | SearchOutcome::TooMany => Ok(Vec::new()),
     }
+}
+
+fn all_values(entry: &DirectoryEntry, name: &str) -> Result<Vec<String>, BackendFailure> {
+    if entry.is_partial() || entry.values(name).len() > GROUPS_MAX {
+        let why = format!("{} has too many values of {name}", entry.dn);
+        return Err(BackendFailure::Refused(why));
+    }
+    Ok(entry.values(name).to_vec())
+}
+
+/// Groups entries that one search can find, each batch with the DN at which that begins.
+fn batches(entries: Vec<LdapDn>, base: &str) -> Vec<(String, Vec<LdapDn>)> {
+    let (mut by_root, comparable) = (BTreeMap::<_, Vec<_>>::new(), ComparableDn::of(base));
+    for dn in entries {
+        let root = match ComparableDn::of(dn.as_str()).depth_below(&comparable) {
+            Some(_) => base.to_owned(),
+            None => domain_of(dn.as_str()),
+        };
+        by_root.entry(root).or_default().push(dn);
+    }
+    let mut batches = Vec::new();
+    for (root, entries) in by_root {
+        batches.extend(
+            entries
+                .chunks(BATCH_MAX)
+                .map(|it| (root.clone(), it.to_vec())),
+        );
+    }
+    batches
+}
+
+/// The values of an attribute in several entries below `root`.
+///
+/// Directories have no common attribute for the DN, but all index its first part. So the search asks for those, and
+/// namesakes are left out afterwards. An entry that it does not find is read alone.
+async fn attributes(
+    root: &str,
+    entries: Vec<LdapDn>,
+    name: &str,
+    searcher: Searcher<'_>,
+    session: &mut DirectorySession<'_>,
+) -> Result<Vec<String>, BackendFailure> {
+    let mut found = HashMap::new();
+    if entries.len() > 1 {
+        let filter = LdapFilter::Or(entries.iter().filter_map(naming_filter).collect());
+        let search = DirectorySearch::below(root, SearchScope::Subtree, filter).reading([name]);
+        if let SearchOutcome::Found(all) = session.search(searcher, &search).await? {
+            for entry in all {
+                found.insert(ComparableDn::of(entry.dn.as_str()), entry);
+            }
+        }
+    }
+    let mut values = Vec::new();
+    for dn in entries {
+        let known = found.remove(&ComparableDn::of(dn.as_str()));
+        values.extend(match known {
+            Some(entry) => all_values(&entry, name)?,
+            None => attribute(dn, name, searcher, session).await?,
+        });
+    }
+    Ok(values)
+}
+
+fn naming_filter(dn: &LdapDn) -> Option<LdapFilter> {
+    let (attribute, value) = components(dn.as_str()).next()?.swap_remove(0);
+    Some(LdapFilter::Equality(attribute.to_lowercase(), value))
 }
 
 impl LdapDirectory {
@@ -150,7 +211,7 @@ impl LdapDirectory {
         searcher: Searcher<'_>,
         session: &mut DirectorySession<'_>,
     ) -> Result<FoundGroups, BackendFailure> {
-        let base = ComparableDn::of(base);
+        let (written_base, base) = (base, ComparableDn::of(base));
         let is_below = |dn: &str| match ComparableDn::of(dn).depth_below(&base) {
             Some(depth) => depth == 1 || self.config.group_scope == SearchScope::Subtree,
             None => false,
@@ -158,8 +219,8 @@ impl LdapDirectory {
         let mut found = FoundGroups::default();
         let (mut members, mut level) = (vec![user.dn.clone()], 0);
         while !members.is_empty() && (level == 0 || self.config.nested_groups) {
-            for member in std::mem::take(&mut members) {
-                for group in attribute(member, member_of, searcher, session).await? {
+            for (root, batch) in batches(std::mem::take(&mut members), written_base) {
+                for group in attributes(&root, batch, member_of, searcher, session).await? {
                     let name = own_value(&group).filter(|_| is_below(&group));
                     let group = LdapDn::trusted(group);
                     if found.add(&group, level)? {

@@ -506,3 +506,48 @@ async fn a_certificate_needs_an_entry_or_an_account_for_queries() {
         assert_eq!(account.is_ok(), expected, "{name} with {settings}");
     }
 }
+
+#[tokio::test]
+async fn the_groups_of_listed_groups_are_read_in_few_searches() {
+    let inside = (0..64).map(|number| format!("CN=g{number},OU=Groups,DC=x"));
+    let outside = (0..32).map(|number| format!("CN=g{number},OU=u{number},DC=x"));
+    let groups = Vec::from_iter(inside.chain(outside));
+    let server = ScriptedServer::start(move |op| {
+        let LdapOp::SearchRequest(request) = op else {
+            return ScriptedReply::Messages(vec![bound()]);
+        };
+        if request.base.starts_with("uid=") {
+            let all = Vec::from_iter(groups.iter().map(String::as_str));
+            return found([entry(&request.base, "memberOf", &all)]);
+        }
+        let filter = search::filter_text(&request.filter);
+        let named = groups
+            .iter()
+            .filter(|dn| filter.contains(&format!("(cn={})", dn::own_value(dn).unwrap())));
+        let parents = |dn: &String| match dn.as_str() {
+            "CN=g7,OU=u7,DC=x" => entry(dn, "memberOf", &["CN=parent,OU=Groups,DC=x"]),
+            _ => entry(dn, "memberOf", &[]),
+        };
+        let namesake = entry(
+            "CN=g1,OU=Other,DC=x",
+            "memberOf",
+            &["CN=admins,OU=Groups,DC=x"],
+        );
+        let namesake = (filter != "(objectClass=*)").then_some(namesake);
+        found(named.map(parents).chain(namesake))
+    })
+    .await;
+    let settings =
+        format!("{BY_PATTERN}group_base = 'ou=groups,dc=x'\nmember_of_attribute = 'memberOf'");
+    let tags = log_in(&backend(&[&server], &settings), "ann", "a")
+        .await
+        .unwrap()
+        .tags;
+    let has = |name: &str| tags.contains(&format!("group:{name}"));
+    assert!(
+        tags.len() == 65 && has("parent") && !has("admins"),
+        "{tags:?}"
+    );
+    // A bind, the user's entry twice, three batches, and the parent.
+    assert_eq!(server.count(), 7);
+}
