@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use config::logins::OauthConfig;
 use http_types::Uri;
+use http_types::header::LOCATION;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::BackendSetup;
-use crate::web::{WebClient, WebLimits, parse_url};
+use crate::web::{WebAnswer, WebClient, WebLimits, parse_url};
 
 const WELL_KNOWN: &str = ".well-known/openid-configuration";
+const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
+const REDIRECTS_MAX: usize = 3;
 const LIMITS: WebLimits = WebLimits {
     connect: Duration::from_secs(4),
     request: Duration::from_secs(8),
@@ -49,10 +52,28 @@ impl ProviderClient {
         parse_url(url)
     }
 
+    /// The request has no secret, so it may be redirected, but not from TLS to plain text.
+    async fn follow(&self, url: &str) -> Result<WebAnswer, String> {
+        let mut url = self.address(url)?;
+        for _ in 0..=REDIRECTS_MAX {
+            let answer = self.web.get(&url).await?;
+            let location = answer.headers.get(LOCATION).and_then(|it| it.to_str().ok());
+            let Some(location) = location.filter(|_| REDIRECTS.contains(&answer.status)) else {
+                return Ok(answer);
+            };
+            let next = self.address(&resolved(&url, location))?;
+            if url.scheme_str() == Some("https") && next.scheme_str() != Some("https") {
+                return Err("it redirects to an address without TLS".into());
+            }
+            url = next;
+        }
+        Err(format!("it redirects more than {REDIRECTS_MAX} times"))
+    }
+
     pub async fn document(&self, url: &str) -> Result<Value, String> {
         let shown = url.split('?').next().unwrap_or_default();
         let fetch = async {
-            let answer = self.web.get(&self.address(url)?).await?;
+            let answer = self.follow(url).await?;
             if answer.status != 200 {
                 return Err(format!("the answer has the status {}", answer.status));
             }
@@ -64,6 +85,19 @@ impl ProviderClient {
     pub async fn metadata(&self, url: &str) -> Result<ProviderMetadata, String> {
         let document = self.document(url).await?;
         serde_json::from_value(document).map_err(|_| "the discovery document is malformed".into())
+    }
+}
+
+/// The absolute URL of a redirect.
+fn resolved(from: &Uri, location: &str) -> String {
+    let scheme = from.scheme_str().unwrap_or_default();
+    let host = from.authority().map_or("", |it| it.as_str());
+    let (folder, _) = from.path().rsplit_once('/').unwrap_or_default();
+    match location {
+        _ if location.starts_with("https://") || location.starts_with("http://") => location.into(),
+        _ if location.starts_with("//") => format!("{scheme}:{location}"),
+        _ if location.starts_with('/') => format!("{scheme}://{host}{location}"),
+        _ => format!("{scheme}://{host}{folder}/{location}"),
     }
 }
 

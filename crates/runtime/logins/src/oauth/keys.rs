@@ -2,7 +2,9 @@
 //!
 //! A key has one family of algorithms, so a public key is never used as a shared secret.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -14,6 +16,8 @@ use x509_cert::der::Decode;
 use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
+use super::token::shown;
+
 /// Of one key set.
 pub(super) const KEYS_MAX: usize = 256;
 
@@ -22,7 +26,10 @@ const ELLIPTIC_CURVE: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.1
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 /// Of an uncompressed point on P-256 and on P-384.
 const POINT_BYTES: [usize; 2] = [65, 97];
+/// Shorter and longer moduli verify nothing.
+const MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
 const UNSUPPORTED: &str = "the key must be of RSA, P-256, P-384 or Ed25519";
+const MALFORMED: &str = "the key is malformed";
 
 pub(super) struct SigningKey {
     pub id: Option<String>,
@@ -81,11 +88,7 @@ impl SigningKey {
         let key = sections.find_map(|(label, der)| match label {
             "RSA PUBLIC KEY" => Some(Ok(DecodingKey::from_rsa_der(&der))),
             "PUBLIC KEY" => Some(public_key(SubjectPublicKeyInfoOwned::from_der(&der).ok())),
-            "CERTIFICATE" => {
-                let certificate = Certificate::from_der(&der).ok();
-                let info = certificate.map(|it| it.tbs_certificate.subject_public_key_info);
-                Some(public_key(info))
-            }
+            "CERTIFICATE" => Some(key_in_certificate(&der)),
             _ => None,
         });
         let missing = "it has no public key or certificate in PEM, and is no JSON Web Key";
@@ -98,14 +101,34 @@ impl SigningKey {
             let value = text(name).map(|value| value.trim_end_matches('='));
             value.ok_or_else(|| format!("the key has no field \"{name}\""))
         };
+        let number = |name: &str| {
+            let bytes = URL_SAFE_NO_PAD.decode(field(name)?.replace('+', "-").replace('/', "_"));
+            let bytes = bytes.map_err(|_| format!("the key's \"{name}\" is not in Base64"))?;
+            // Java writes a zero byte for the sign, and drops those with which a coordinate begins.
+            Ok::<_, String>(Vec::from_iter(bytes.into_iter().skip_while(|it| *it == 0)))
+        };
+        let point = |size: usize| {
+            let mut point = vec![4];
+            for coordinate in [number("x")?, number("y")?] {
+                point.extend(vec![
+                    0;
+                    size.checked_sub(coordinate.len()).ok_or(MALFORMED)?
+                ]);
+                point.extend(coordinate);
+            }
+            Ok::<_, String>(DecodingKey::from_ec_der(&point))
+        };
         if text("use").is_some_and(|purpose| purpose != "sig") {
             return Err("the key is not for signatures".into());
         }
         let key = match (field("kty")?, text("crv")) {
-            ("RSA", _) => DecodingKey::from_rsa_components(field("n")?, field("e")?),
-            ("EC", Some("P-256" | "P-384")) => {
-                DecodingKey::from_ec_components(field("x")?, field("y")?)
+            ("RSA", _) if text("n").is_none() && jwk["x5c"][0].is_string() => {
+                let der = STANDARD.decode(jwk["x5c"][0].as_str().unwrap_or_default());
+                Ok(key_in_certificate(&der.unwrap_or_default())?)
             }
+            ("RSA", _) => Ok(rsa_key(&number("n")?, &number("e")?)?),
+            ("EC", Some("P-256")) => Ok(point(32)?),
+            ("EC", Some("P-384")) => Ok(point(48)?),
             ("OKP", Some("Ed25519")) => DecodingKey::from_ed_components(field("x")?),
             ("oct", _) => {
                 DecodingKey::from_secret(&URL_SAFE_NO_PAD.decode(field("k")?).unwrap_or_default())
@@ -116,7 +139,7 @@ impl SigningKey {
         };
         Ok(SigningKey {
             id: text("kid").map(str::to_owned),
-            key: key.map_err(|_| "the key is malformed")?,
+            key: key.map_err(|_| MALFORMED)?,
             algorithm: text("alg").map(algorithm_of_key).transpose()?,
         })
     }
@@ -126,27 +149,64 @@ impl SigningKey {
     }
 }
 
-/// The usable keys of a provider's key set. Shared secrets are left out, because anybody can read the set.
-pub(super) fn published_keys(set: &Value) -> Result<Vec<SigningKey>, String> {
+/// What a provider publishes.
+#[derive(Clone, Default)]
+pub(super) struct ProviderKeys {
+    pub usable: Vec<Arc<SigningKey>>,
+    /// The id of each other key, and why it is left out.
+    pub unusable: Vec<(String, String)>,
+}
+
+/// Shared secrets are left out, because anybody can read the set.
+pub(super) fn published_keys(set: &Value) -> Result<ProviderKeys, String> {
     let all = set["keys"].as_array().ok_or("the answer is no key set")?;
     if all.len() > KEYS_MAX {
         return Err(format!("the key set has more than {KEYS_MAX} keys"));
     }
-    let is_public = |jwk: &&Value| !matches!(jwk["kty"].as_str(), Some("oct" | "MAC"));
-    let keys = all.iter().filter(is_public).flat_map(SigningKey::of_jwk);
-    let keys: Vec<_> = keys.collect();
-    match keys.is_empty() {
-        true => Err("the key set has no public key for signatures".into()),
-        false => Ok(keys),
+    let mut keys = ProviderKeys::default();
+    for jwk in all {
+        let key = match jwk["kty"].as_str() {
+            Some("oct" | "MAC") => Err("a published secret proves nothing".to_owned()),
+            _ => SigningKey::of_jwk(jwk),
+        };
+        let id = jwk["kid"].as_str().unwrap_or_default();
+        match key {
+            Ok(key) => keys.usable.push(Arc::new(key)),
+            Err(why) => keys.unusable.push((id.to_owned(), why)),
+        }
     }
+    if keys.usable.is_empty() {
+        let first = keys.unusable.first();
+        let why = first.map(|(id, why)| format!("; {}: {why}", shown(id)));
+        return Err(format!(
+            "the key set has no public key for signatures{}",
+            why.unwrap_or_default()
+        ));
+    }
+    Ok(keys)
 }
 
 fn is_json(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
+fn rsa_key(modulus: &[u8], exponent: &[u8]) -> Result<DecodingKey, String> {
+    if !MODULUS_BYTES.contains(&modulus.len()) {
+        let bits = 8 * modulus.len();
+        return Err(format!(
+            "the key has {bits} bits, and RSA needs 2048 to 8192"
+        ));
+    }
+    Ok(DecodingKey::from_rsa_raw_components(modulus, exponent))
+}
+
+fn key_in_certificate(der: &[u8]) -> Result<DecodingKey, &'static str> {
+    let certificate = Certificate::from_der(der).ok();
+    public_key(certificate.map(|it| it.tbs_certificate.subject_public_key_info))
+}
+
 fn public_key(info: Option<SubjectPublicKeyInfoOwned>) -> Result<DecodingKey, &'static str> {
-    let info = info.ok_or("the key is malformed")?;
+    let info = info.ok_or(MALFORMED)?;
     let bytes = info.subject_public_key.raw_bytes();
     match info.algorithm.oid {
         RSA => Ok(DecodingKey::from_rsa_der(bytes)),

@@ -15,6 +15,7 @@
 
 mod claims;
 mod discovery;
+mod entra;
 mod keys;
 mod provider;
 mod scopes;
@@ -140,7 +141,7 @@ impl OauthBackend {
         let algorithm = token.algorithm().map_err(BackendFailure::Invalid)?;
         let audience = self.audience_of(&token).map_err(BackendFailure::Invalid)?;
         steps.note(|| format!("the token is for the audience \"{}\"", audience.name));
-        let key = audience.provider.key(token.key_id(), algorithm, steps);
+        let key = audience.provider.key(&token, algorithm, steps);
         let verified = token.verify(&key.await?.key);
         verified.map_err(BackendFailure::Invalid)?;
         steps.note(|| format!("its signature with {algorithm:?} is valid"));
@@ -148,26 +149,57 @@ impl OauthBackend {
     }
 
     fn audience_of(&self, token: &Token<'_>) -> Result<&Audience, String> {
-        let named = token.audiences();
-        let all = self.audiences.iter();
-        let mut found = Vec::from_iter(all.clone().filter(|it| named.contains(&&*it.name)));
+        let (named, issuer) = (token.audiences(), token.text_of("iss"));
+        let applications =
+            Vec::from_iter(named.iter().filter_map(|it| entra::application(it, issuer)));
+        let among = |names: &[&str]| {
+            Vec::from_iter(
+                self.audiences
+                    .iter()
+                    .filter(|it| names.contains(&&*it.name)),
+            )
+        };
+        let mut found = among(&named);
         if found.is_empty() {
-            found.extend(all.filter(|it| !it.is_verified));
+            found = among(&applications);
+        }
+        if found.is_empty() {
+            found.extend(self.audiences.iter().filter(|it| !it.is_verified));
+        }
+        if found.is_empty() {
+            return Err(self.other_audience(&named));
         }
         // Several providers may use one name.
         if found.len() > 1 {
-            found.retain(|it| it.provider.has_issuer(token.text_of("iss")));
+            found.retain(|it| it.provider.has_issuer(issuer));
         }
         match found[..] {
             [one] => Ok(one),
-            [] => Err(format!(
-                "the token is for another audience, or from another issuer: {} from {}",
-                shown(&named.join(" ")),
-                shown(token.text_of("iss").unwrap_or_default())
-            )),
+            [] => Err(other_issuer(issuer)),
             _ => Err("the token suits several of the configured audiences".into()),
         }
     }
+
+    fn other_audience(&self, named: &[&str]) -> String {
+        let own = Vec::from_iter(self.audiences.iter().map(|it| it.name.as_str()));
+        let hint = if named.iter().any(|it| entra::is_graph(it)) {
+            "; that is Microsoft Graph, so the client must ask for a scope of its own application"
+        } else {
+            ""
+        };
+        format!(
+            "the token is for another audience than {}: {}{hint}",
+            shown(&own.join(" ")),
+            shown(&named.join(" "))
+        )
+    }
+}
+
+fn other_issuer(issuer: Option<&str>) -> String {
+    format!(
+        "the token's issuer {} is neither logins.oauth.issuer nor in other_issuers",
+        shown(issuer.unwrap_or_default())
+    )
 }
 
 impl Audience {
@@ -189,10 +221,7 @@ impl Audience {
     fn account(&self, token: &Token<'_>, steps: &Steps) -> Result<Account, String> {
         let issuer = token.text_of("iss");
         if !self.provider.has_issuer(issuer) {
-            return Err(format!(
-                "the token's issuer {} is neither logins.oauth.issuer nor in other_issuers",
-                shown(issuer.unwrap_or_default())
-            ));
+            return Err(other_issuer(issuer));
         }
         let expires = token.check_times(SystemTime::now())?;
         if expires.is_none() && self.requires_expiry {

@@ -15,8 +15,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::discovery::{ProviderClient, discovery_url, is_same_issuer};
-use super::keys::{SigningKey, published_keys};
-use super::token::shown;
+use super::entra;
+use super::keys::{ProviderKeys, SigningKey, published_keys};
+use super::token::{Token, shown};
 use crate::{BackendFailure, BackendSetup, Steps};
 
 /// Between two fetches for unknown keys.
@@ -45,7 +46,7 @@ struct KeyPublisher {
 
 #[derive(Default)]
 struct PublishedKeys {
-    keys: Vec<Arc<SigningKey>>,
+    keys: ProviderKeys,
     /// From the discovery document.
     issuers: Vec<String>,
     /// Of the last fetch.
@@ -110,7 +111,7 @@ impl Provider {
             (old.keys.clone(), old.issuers.clone())
         };
         let mut published = self.published();
-        if published.keys.is_empty() {
+        if published.keys.usable.is_empty() {
             (published.keys, published.issuers) = (keys, issuers);
         }
     }
@@ -119,13 +120,15 @@ impl Provider {
         let published = self.published();
         let mut known = self.issuers.iter().chain(&published.issuers);
         self.issuers.is_empty()
-            || issuer.is_some_and(|issuer| known.any(|it| is_same_issuer(it, issuer)))
+            || issuer.is_some_and(|issuer| {
+                known.any(|it| is_same_issuer(it, issuer) || entra::is_same_tenant(it, issuer))
+            })
     }
 
     /// The key for a token with this header.
     pub async fn key(
         self: &Arc<Provider>,
-        id: Option<&str>,
+        token: &Token<'_>,
         algorithm: Algorithm,
         steps: &Steps,
     ) -> Result<Arc<SigningKey>, BackendFailure> {
@@ -133,7 +136,14 @@ impl Provider {
             let reason = format!("the token's algorithm {algorithm:?} is not allowed");
             return Err(BackendFailure::Invalid(reason));
         }
-        let id = id.or(self.default_key.as_deref());
+        // AD FS names the key only by the thumbprint of its certificate, which is also its id.
+        let thumbprint = token
+            .thumbprint()
+            .filter(|it| self.keys_for(Some(*it)).iter().any(|key| key.id.is_some()));
+        let id = token
+            .key_id()
+            .or(self.default_key.as_deref())
+            .or(thumbprint);
         let mut keys = self.keys_for(id);
         if keys.is_empty() && self.source.is_some() {
             steps.note(|| "the token's key is not known; asking the provider".into());
@@ -150,16 +160,25 @@ impl Provider {
                 if let Some(outage) = self.outage() {
                     return Err(BackendFailure::Unavailable(outage));
                 }
-                format!("the key {} is unknown", shown(id.unwrap_or_default()))
+                self.why_unknown(id.unwrap_or_default())
             }
         };
         Err(BackendFailure::Invalid(reason))
     }
 
+    fn why_unknown(&self, id: &str) -> String {
+        let published = self.published();
+        let mut unusable = published.keys.unusable.iter();
+        match unusable.find(|(known, _)| known == id) {
+            Some((_, why)) => format!("the provider's key {} cannot be used: {why}", shown(id)),
+            None => format!("the key {} is unknown", shown(id)),
+        }
+    }
+
     /// Keys without an id serve where no key has the wanted one.
     fn keys_for(&self, id: Option<&str>) -> Vec<Arc<SigningKey>> {
         let published = self.published();
-        let all = self.own_keys.iter().chain(&published.keys);
+        let all = self.own_keys.iter().chain(&published.keys.usable);
         let with_id = |id| Vec::from_iter(all.clone().filter(|it| it.id.as_deref() == id).cloned());
         match (id, with_id(id)) {
             (None, _) => all.cloned().collect(),
@@ -171,7 +190,7 @@ impl Provider {
     /// Why no token can be verified, if there is no key and the last fetch has failed.
     pub fn lack_of_keys(&self) -> Option<String> {
         let published = self.published();
-        let has_none = published.keys.is_empty() && self.own_keys.is_empty();
+        let has_none = published.keys.usable.is_empty() && self.own_keys.is_empty();
         published.failure.clone().filter(|_| has_none)
     }
 
@@ -186,7 +205,7 @@ impl Provider {
         let (fetch, limit) = {
             let mut published = self.published();
             let is_paused = published.paused_until.is_some_and(|it| Instant::now() < it);
-            let has_keys = !published.keys.is_empty() || !self.own_keys.is_empty();
+            let has_keys = !published.keys.usable.is_empty() || !self.own_keys.is_empty();
             match published.running.clone() {
                 Some(fetch) => {
                     let limit = has_keys.then(|| fetch.started + SHARED_WAIT);
@@ -224,7 +243,7 @@ impl Provider {
     }
 }
 
-type FetchedKeys = (Vec<SigningKey>, Vec<String>);
+type FetchedKeys = (ProviderKeys, Vec<String>);
 
 impl PublishedKeys {
     fn replace(&mut self, fetched: Result<FetchedKeys, String>, pause: Duration) {
@@ -232,12 +251,11 @@ impl PublishedKeys {
         self.paused_until = self.paused_until.max(Some(Instant::now() + pause));
         match fetched {
             Ok((keys, issuers)) => {
-                self.keys = keys.into_iter().map(Arc::new).collect();
-                (self.issuers, self.failure) = (issuers, None);
+                (self.keys, self.issuers, self.failure) = (keys, issuers, None);
             }
             Err(reason) => {
                 if self.failure.as_ref() != Some(&reason) {
-                    let kept = self.keys.len();
+                    let kept = self.keys.usable.len();
                     tracing::warn!(
                         reason,
                         kept,

@@ -4,7 +4,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rand::SystemRandom;
-use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use aws_lc_rs::rsa::KeySize;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, RSA_PKCS1_SHA256, RsaKeyPair,
+};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use gateway::access::Grants;
@@ -150,12 +153,13 @@ async fn only_a_valid_token_is_accepted() {
         ),
         ("a.pass.word".into(), "Refused(\"the password is no JWT"),
         (headed(json!({"alg": "none"})), "Invalid(\"the token is not signed"),
-        (headed(json!({"alg": "ES256", "crit": ["x"], "x": 1})), "header is not valid"),
+        (headed(json!({"alg": "ES256", "crit": ["x"], "x": 1})), "demands an extension"),
+        (headed(json!({"alg": "ES256", "ver": 1, "typ": ["x"]})), "user ann"),
         (hmac("HS256", "pem", key.pem().as_bytes()), "not for the algorithm HS256"),
         (hmac("HS256", "pem", key.pair.public_key().as_ref()), "not for the algorithm HS256"),
         (hmac("HS384", "mac", b"k"), "not for the algorithm HS384"),
         (hmac("HS512", "mac", b"k"), "HS512 is not allowed"),
-        (other.token("pem", json!({})), "signature or header is not valid"),
+        (other.token("pem", json!({})), "signature is not that of its key"),
         (key.token("x", json!({})), "is unknown"),
         (with(json!({"aud": "b"})), "is unknown"),
         (with(json!({"exp": now()})), "the token expired"),
@@ -186,7 +190,19 @@ struct TestProvider {
 async fn serve(listener: TcpListener, provider: Arc<Mutex<TestProvider>>) {
     let mut hanging = Vec::new();
     while let Ok((mut socket, _)) = listener.accept().await {
-        assert_ne!(socket.read(&mut [0; 4096]).await.unwrap(), 0);
+        let mut request = [0; 4096];
+        assert_ne!(socket.read(&mut request).await.unwrap(), 0);
+        let redirects = [
+            ("/moved ", "again/"),
+            ("/again/ ", "/keys"),
+            ("/circle ", "/circle"),
+        ];
+        let is_asked = |(path, _): &&(&str, &str)| request[4..].starts_with(path.as_bytes());
+        if let Some((_, to)) = redirects.iter().find(is_asked) {
+            let answer = format!("HTTP/1.0 301 Moved\r\nLocation: {to}\r\n\r\n");
+            socket.write_all(answer.as_bytes()).await.unwrap();
+            continue;
+        }
         provider.lock().unwrap().requests += 1;
         let keys = provider.lock().unwrap().keys.clone();
         match keys {
@@ -421,4 +437,117 @@ async fn a_reload_keeps_the_keys_of_a_provider_that_is_down() {
         service.install(chains.unwrap());
     }
     assert_eq!(outcome(&new, &token).await, "user ann");
+}
+
+#[tokio::test]
+async fn the_address_of_the_keys_may_redirect_a_few_times() {
+    let (key, listener) = (
+        TestKey::new(),
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+    );
+    let address = listener.local_addr().unwrap();
+    let provider = TestProvider {
+        keys: Some(json!([key.jwk("k")])),
+        requests: 0,
+    };
+    tokio::spawn(serve(listener, Arc::new(Mutex::new(provider))));
+    for (path, expected) in [("moved", "user ann"), ("circle", "redirects more than 3")] {
+        let backend = backend(&settings(
+            json!({"jwks_uri": format!("http://{address}/{path}")}),
+        ));
+        let found = outcome(&backend, &key.token("k", json!({}))).await;
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn keys_are_taken_as_providers_write_them_or_refused_with_their_reason() {
+    let (rsa, ec) = (
+        RsaKeyPair::generate(KeySize::Rsa2048).unwrap(),
+        TestKey::new(),
+    );
+    // In DER, two headers of four bytes and the byte for the sign come before it.
+    let modulus = rsa.public_key().as_ref()[9..265].to_vec();
+    let jwk = |id: &str, n: String| json!({"kty": "RSA", "kid": id, "n": n, "e": "AAEAAQ"});
+    let signed_byte = [&[0][..], &modulus[..]].concat();
+    let mut padded = ec.jwk("ec");
+    padded["x"] = URL_SAFE_NO_PAD
+        .encode([&[0][..], &ec.pair.public_key().as_ref()[1..33]].concat())
+        .into();
+    let keys = json!([
+        jwk("java", URL_SAFE_NO_PAD.encode(&signed_byte)),
+        jwk("standard", STANDARD.encode(&modulus)),
+        jwk("short", URL_SAFE_NO_PAD.encode(&modulus[..128])),
+        padded,
+    ]);
+    let (backend, _) = provided(keys, 600).await;
+    let by_rsa = |header: Value| {
+        let claims = json!({"aud": "a", "sub": "ann", "exp": now() + 600});
+        let message = [header, claims]
+            .map(|it| URL_SAFE_NO_PAD.encode(it.to_string()))
+            .join(".");
+        let (mut signature, random) = ([0; 256], SystemRandom::new());
+        rsa.sign(
+            &RSA_PKCS1_SHA256,
+            &random,
+            message.as_bytes(),
+            &mut signature,
+        )
+        .unwrap();
+        format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature))
+    };
+    for (token, expected) in [
+        (by_rsa(json!({"alg": "RS256", "kid": "java"})), "user ann"),
+        (
+            by_rsa(json!({"alg": "RS256", "kid": "standard"})),
+            "user ann",
+        ),
+        (by_rsa(json!({"alg": "RS256", "x5t": "java"})), "user ann"),
+        (ec.token("ec", json!({})), "user ann"),
+        (
+            by_rsa(json!({"alg": "RS256", "kid": "short"})),
+            "has 1024 bits",
+        ),
+    ] {
+        let found = outcome(&backend, &token).await;
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn both_versions_of_an_entra_id_token_count_for_their_tenant_only() {
+    const FIRST: &str = "https://sts.windows.net/shop/";
+    const SECOND: &str = "https://login.microsoftonline.com/shop/v2.0";
+    let key = TestKey::new();
+    for configured in [FIRST, SECOND] {
+        let backend = backend(&settings(
+            json!({"keys": {"k": key.pem()}, "other_issuers": configured}),
+        ));
+        for (issuer, audience, expected) in [
+            (FIRST, "api://a", "user ann"),
+            (FIRST, "a", "user ann"),
+            (SECOND, "a", "user ann"),
+            (SECOND, "api://a", "another audience"),
+            (FIRST, "api://b", "another audience"),
+            (
+                FIRST,
+                "00000003-0000-0000-c000-000000000000",
+                "Microsoft Graph",
+            ),
+            (
+                "https://sts.windows.net/other/",
+                "api://a",
+                "the token's issuer",
+            ),
+            (
+                "https://login.microsoftonline.com/other/v2.0",
+                "a",
+                "the token's issuer",
+            ),
+        ] {
+            let token = key.token("k", json!({"iss": issuer, "aud": audience}));
+            let found = outcome(&backend, &token).await;
+            assert!(found.contains(expected), "{issuer} {audience}: {found}");
+        }
+    }
 }

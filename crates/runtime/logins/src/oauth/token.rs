@@ -5,8 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use gateway::access::TOKEN_BYTES_MAX;
-use jsonwebtoken::{Algorithm, DecodingKey, Validation};
-use serde::de::IgnoredAny;
+use jsonwebtoken::{Algorithm, DecodingKey, crypto};
 use serde_json::{Map, Value};
 
 /// How far the provider's clock may be ahead. The expiry has no such allowance.
@@ -71,6 +70,10 @@ impl<'a> Token<'a> {
         self.header.get("kid")?.as_str()
     }
 
+    pub fn thumbprint(&self) -> Option<&str> {
+        self.header.get("x5t")?.as_str()
+    }
+
     pub fn text_of(&self, claim: &str) -> Option<&str> {
         self.claims.get(claim)?.as_str()
     }
@@ -84,12 +87,17 @@ impl<'a> Token<'a> {
         }
     }
 
+    /// Other parameters of the header may have any type, unless `crit` demands that they are understood.
     pub fn verify(&self, key: &DecodingKey) -> Result<(), String> {
-        let mut signature_only = Validation::new(self.algorithm()?);
-        signature_only.required_spec_claims.clear();
-        (signature_only.validate_exp, signature_only.validate_aud) = (false, false);
-        let verified = jsonwebtoken::decode::<IgnoredAny>(self.text, key, &signature_only);
-        (verified.map(drop)).map_err(|_| "the token's signature or header is not valid".into())
+        if self.header.contains_key("crit") {
+            return Err("the token's header demands an extension by \"crit\"".into());
+        }
+        let (signed, signature) = self.text.rsplit_once('.').unwrap_or_default();
+        match crypto::verify(signature, signed.as_bytes(), key, self.algorithm()?) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err("the token's signature is not that of its key".into()),
+            Err(error) => Err(format!("the token's signature cannot be checked: {error}")),
+        }
     }
 
     /// Returns the expiry of a token that is valid now.

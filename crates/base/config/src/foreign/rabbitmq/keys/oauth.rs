@@ -193,6 +193,16 @@ impl<'a> ConfTranslator<'a> {
             self.audience(self.text(&[&own], "id").or(Some(name)), &[&own, ROOT])
         });
         let mut tables: Vec<Table> = root.into_iter().chain(named).collect();
+        for table in tables.iter_mut().filter(|it| lacks_sign_on_page(it)) {
+            table.remove("console");
+            let why = "the console's sign-on needs auth_oauth2.issuer or management.oauth_provider_url; \
+                       tokens are checked without it";
+            let line = self
+                .first_line("management.oauth_client_id")
+                .unwrap_or(first);
+            let outcome = KeyOutcome::Omitted(why.into());
+            (self.translation).note(&line.place, "management.oauth_client_id", outcome);
+        }
         if self.takes_only_tokens() {
             let backends = self.api_token_steps().into();
             (self.translation).set("logins.api_backends", backends, &first.place);
@@ -335,6 +345,15 @@ impl<'a> ConfTranslator<'a> {
         entries.sort_by_key(|(index, _)| index.parse::<u64>().unwrap_or(u64::MAX));
         Some(entries.into_iter().map(|(_, value)| value).collect())
     }
+}
+
+/// Whether a resource server has a sign-on, but nothing says where the provider's page is. RabbitMQ starts with that.
+fn lacks_sign_on_page(audience: &Table) -> bool {
+    let has = |key: &str| value_of(audience, key).is_some();
+    let sources = ["issuer", "console.issuer", "console.metadata_url"];
+    let has_endpoints = has("authorization_endpoint") && has("token_endpoint");
+    let is_known = has_endpoints || sources.into_iter().any(has);
+    audience.contains_key("console") && !is_known
 }
 
 fn put(table: &mut Table, key: &str, value: Option<impl Into<Value>>) {

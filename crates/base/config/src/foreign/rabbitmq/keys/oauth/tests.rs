@@ -205,3 +205,17 @@ fn an_api_without_passwords_keeps_the_steps_of_its_chain() {
         assert_eq!(api_chain(chain), expected, "{chain}");
     }
 }
+
+#[test]
+fn a_sign_on_without_a_provider_is_left_out_and_tokens_are_checked() {
+    let lines = "auth_oauth2.resource_server_id = shop\nauth_oauth2.jwks_url = https://id.example/keys\n\
+                 management.oauth_enabled = true\nmanagement.oauth_client_id = shop\n";
+    for (more, has_sign_on) in [
+        ("", false),
+        ("management.oauth_provider_url = https://id.example", true),
+    ] {
+        let found = translated(&format!("{lines}{more}")).unwrap();
+        assert!(found.jwks_uri.is_some());
+        assert_eq!(found.console.client_id.is_some(), has_sign_on);
+    }
+}
