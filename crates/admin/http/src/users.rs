@@ -87,6 +87,8 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
 fn new_password(fields: &Map<String, Value>) -> Result<NewPassword, ApiError> {
     match fields.get("password") {
         None | Some(Value::Null) => {}
+        // RabbitMQ stores it, and refuses each login with it.
+        Some(Value::String(text)) if text.is_empty() => {}
         Some(Value::String(text)) => return Ok(NewPassword::Clear(ClearPassword(text.clone()))),
         // Templates leave out the quotes.
         Some(Value::Number(number)) if !number.is_f64() => {

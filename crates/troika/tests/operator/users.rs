@@ -146,6 +146,21 @@ fn definitions_carry_passwords_both_ways() {
     assert_eq!(changed.status, 204);
     let whoami = http::call(api, &BASE64.encode("ann:sesame"), "GET", "/whoami", "");
     assert_eq!(whoami.json()["name"], "ann");
+
+    let blank = json!({ "tags": "management", "password": "" }).to_string();
+    for (name, status) in [("ann", 204), ("device", 201)] {
+        let path = format!("/users/{name}");
+        assert_eq!(
+            http::call(api, http::GUEST, "PUT", &path, &blank).status,
+            status
+        );
+        let shown = http::call(api, http::GUEST, "GET", &path, "").json();
+        assert_eq!(shown["password_hash"], "");
+        for password in ["", "sesame"] {
+            let login = BASE64.encode(format!("{name}:{password}"));
+            assert_eq!(http::call(api, &login, "GET", "/whoami", "").status, 401);
+        }
+    }
 }
 
 #[test]

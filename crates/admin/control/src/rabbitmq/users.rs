@@ -66,7 +66,9 @@ impl UserDefinition {
         rule: &PasswordRule,
     ) -> Result<UserSpec, String> {
         let algorithm = self.hashing_algorithm.as_deref();
-        let hash = match (&self.password, &*self.password_hash) {
+        // A blank password admits nobody, so it is none.
+        let given = self.password.as_ref().filter(|it| !it.is_empty());
+        let hash = match (given, &*self.password_hash) {
             (Some(password), _) => {
                 let known = known.map(|known| &*known.password_hash);
                 match known.filter(|hash| password::verify(password.as_bytes(), hash)) {
