@@ -17,6 +17,8 @@ use gateway::access::{RightsSource, User, UserKind};
 use gateway::guard::{AuthorizationEntry, StoredRights};
 use logins::{ChainAdmission, ChainRefusal, ChainRequest, LoginAttempt, Secret, Steps};
 use server::auth::access::chained;
+use server::auth::lockouts::LoginEntrance;
+use server::auth::login_throttle::TOO_MANY_FAILURES;
 use server::mailbox::TakeTopology;
 
 use crate::error::ControlError;
@@ -38,7 +40,9 @@ pub(crate) fn check(
     let vhost = asked_vhost(request);
     let scope = vhost.map(|it| lists::scope(&topology, it)).transpose()?;
     let mut check = LoginCheck::default();
-    match log_in(state, request, &topology, &steps) {
+    let login = log_in(state, request, &topology, &steps);
+    let lockout = check_lockouts(state, request, &topology, &steps);
+    match login.and_then(|admission| lockout.map(|()| admission)) {
         Ok(admission) => {
             check.user = Some(described(&admission, &topology));
             let entries = state.handle.ask(ReportActivemq)?.0.authorization;
@@ -58,6 +62,38 @@ pub(crate) fn check(
         text,
     }));
     Ok(check)
+}
+
+/// Notes from where the user is locked out. Fails if that concerns the address in the request.
+fn check_lockouts(
+    state: &ControlState,
+    request: &LoginCheckRequest,
+    topology: &Topology,
+    steps: &Steps,
+) -> Result<(), String> {
+    let lockouts = state.remote_logins.lockouts.of(&request.user, topology);
+    for lockout in &lockouts {
+        let (address, seconds) = (lockout.address, lockout.time_left().as_secs() + 1);
+        let place = match lockout.entrance {
+            LoginEntrance::Clients => "as a client",
+            LoginEntrance::Api => "at the HTTP API",
+        };
+        steps.of("lockout").note(|| {
+            let user = &request.user;
+            format!("{user:?} has failed too often {place} from {address}, and is refused there for {seconds} s")
+        });
+    }
+    let entrance = if request.api {
+        LoginEntrance::Api
+    } else {
+        LoginEntrance::Clients
+    };
+    match request.from {
+        Some(from) if lockouts.iter().any(|it| it.covers(from, entrance)) => {
+            Err(TOO_MANY_FAILURES.into())
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 fn about_entries(user: &User) -> String {

@@ -10,8 +10,8 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use broker::topology::Topology;
 use logins::{Chain, ChainAdmission, ChainRefusal, LoginAttempt, Secret};
-use server::auth::access::chained::{self, StoredPassword, guessed_name};
-use server::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
+use server::auth::access::chained::{self, StoredPassword};
+use server::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
 use server::auth::password_checker::PasswordAttempt;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::OwnedSemaphorePermit;
@@ -177,8 +177,8 @@ impl Api {
             password,
             is_token,
         } = presented;
-        let (logins, guessed) = (&self.node.logins, guessed_name(&name));
         let topology = self.own_topology().await?;
+        let (logins, guessed) = (&self.node.logins, GuessedUser::typed(&name, &topology));
         let throttled = |name: String| {
             note_lockout(&topology, &name, peer.remote.ip());
             ChainedLogin::Refused(name, ChainRefusal::because(TOO_MANY_FAILURES))

@@ -20,9 +20,12 @@ use broker::topology::{Topology, TopologyScope, UserSpec};
 use config::trust::with_remedy;
 use gateway::access::{BACKEND_SILENT, User};
 use gateway::guard::StoredRights;
-use server::auth::access::chained::{check_admitted, guessed_name};
+use server::auth::access::chained::check_admitted;
 use server::auth::access::{DISABLED, LoginRefusal, verify_password};
-use server::auth::login_throttle::{GuessCount, LoginThrottle, TOO_MANY_FAILURES, note_lockout};
+use server::auth::lockouts::LoginEntrance;
+use server::auth::login_throttle::{
+    GuessCount, GuessedUser, LoginThrottle, TOO_MANY_FAILURES, note_lockout,
+};
 use server::auth::password_checker::{PasswordAttempt, PasswordChecker};
 use server::auth::remote_logins::RemoteLogins;
 use server::logs::throttle::LogThrottle;
@@ -181,8 +184,11 @@ impl Logins {
     pub fn new(passwords: Arc<PasswordChecker>, remote: Arc<RemoteLogins>) -> Logins {
         Logins {
             passwords,
+            guesses: Mutex::new(LoginThrottle::recorded_in(
+                &remote.lockouts,
+                LoginEntrance::Api,
+            )),
             remote,
-            guesses: Mutex::default(),
             forwarded_guesses: Mutex::default(),
             checked_sessions: CheckedSessions::default(),
             refused_log: Mutex::default(),
@@ -220,7 +226,12 @@ impl Logins {
         let attempt = PasswordAttempt::new(topology, name, password.as_bytes());
         let guess = topology.user(name).map_or(GuessCount::Open, |user| {
             let is_refuted = || self.passwords.refutes(attempt);
-            (self.guesses()).arrive(self.now(), peer.remote.ip(), &user.name, is_refuted)
+            (self.guesses()).arrive(
+                self.now(),
+                peer.remote.ip(),
+                &GuessedUser::stored(user),
+                is_refuted,
+            )
         });
         (guess, self.passwords.recall(attempt.after(guess)).is_none())
     }
@@ -243,7 +254,12 @@ impl Logins {
         let is_new = || !is_known && self.passwords.is_new(attempt);
         let guesses = self.forwarded_guesses.lock();
         let mut guesses = guesses.unwrap_or_else(PoisonError::into_inner);
-        match guesses.arrive(self.now(), peer.remote.ip(), &guessed_name(&name), is_new) {
+        match guesses.arrive(
+            self.now(),
+            peer.remote.ip(),
+            &GuessedUser::from(name.as_str()),
+            is_new,
+        ) {
             GuessCount::LockedOut => ForwardedLogin::Suspect,
             GuessCount::Open | GuessCount::Counted if is_known => ForwardedLogin::Accepted,
             GuessCount::Open | GuessCount::Counted => ForwardedLogin::Unknown,
@@ -325,7 +341,14 @@ impl Logins {
         let check = |attempt: PasswordAttempt<'_>| self.passwords.check(attempt.after(guess));
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {
-            Some(user) if self.has_guessed(peer.remote, &user.name, guess, verified.is_ok()) => {
+            Some(user)
+                if self.has_guessed(
+                    peer.remote,
+                    &GuessedUser::stored(user),
+                    guess,
+                    verified.is_ok(),
+                ) =>
+            {
                 note_lockout(topology, &user.name, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
             }
@@ -427,11 +450,11 @@ impl Logins {
     fn has_guessed(
         &self,
         remote: SocketAddr,
-        name: &Arc<str>,
+        user: &GuessedUser,
         guess: GuessCount,
         is_proven: bool,
     ) -> bool {
-        (self.guesses()).conclude(self.now(), remote.ip(), name, guess, is_proven)
+        (self.guesses()).conclude(self.now(), remote.ip(), user, guess, is_proven)
     }
 
     fn guesses(&self) -> MutexGuard<'_, LoginThrottle> {

@@ -9,18 +9,24 @@
 //! [arrives](LoginThrottle::arrive), so its client gains nothing by hanging up. Any other login counts only when it has
 //! [failed](LoginThrottle::conclude), so clients with right passwords may time out and reconnect without limit.
 //!
+//! A count is about one stored password. So a renewed one is not refused for the failures that the old one has caused.
+//!
 //! Caveat: clients on this machine are not limited. Behind a proxy without PROXY headers, all clients
 //! look local, and one of them could lock out the others.
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use broker::id::Millis;
 use broker::limits_met::{Limit, LimitedParty};
-use broker::topology::Topology;
+use broker::topology::{Topology, UserSpec};
 use broker::user_shares::UserShares;
 
+use super::access::chained::guessed_name;
+use super::lockouts::{Lockout, Lockouts, LoginEntrance};
 use crate::logs::throttle::network;
 
 /// Reason of a refusal, for the log.
@@ -43,6 +49,45 @@ pub fn note_lockout(topology: &Topology, name: &str, address: IpAddr) {
     topology.limits_met().note(LIMIT, party);
 }
 
+/// Whose password is guessed.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct GuessedUser {
+    name: Arc<str>,
+    /// Changes with the stored password and secret key. 0 without a stored user.
+    version: u64,
+}
+
+impl GuessedUser {
+    pub fn stored(user: &UserSpec) -> GuessedUser {
+        let mut hasher = DefaultHasher::new();
+        let secret = user.signing_secret.as_ref().map(|it| it.reveal());
+        (&*user.password_hash, secret).hash(&mut hasher);
+        GuessedUser {
+            name: Arc::clone(&user.name),
+            version: hasher.finish(),
+        }
+    }
+
+    /// For a chain of backends, which may take a name in [several spellings](guessed_name).
+    pub fn typed(name: &str, topology: &Topology) -> GuessedUser {
+        let stored = topology.user(name).map(|user| GuessedUser::stored(user));
+        GuessedUser {
+            version: stored.map_or(0, |it| it.version),
+            ..GuessedUser::from(name)
+        }
+    }
+}
+
+/// Like [`GuessedUser::typed`], where the stored users are not known.
+impl From<&str> for GuessedUser {
+    fn from(name: &str) -> GuessedUser {
+        GuessedUser {
+            name: guessed_name(name),
+            version: 0,
+        }
+    }
+}
+
 /// What was decided about a login when its password arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum GuessCount {
@@ -57,12 +102,14 @@ pub enum GuessCount {
 
 #[derive(Default)]
 pub struct LoginThrottle {
-    failures: HashMap<(IpAddr, Arc<str>), FailureCount>,
+    failures: HashMap<(IpAddr, GuessedUser), FailureCount>,
     /// How many entries of `failures` each address has.
     shares: UserShares,
     /// The counts of at most [`COUNTED_MAX`] addresses without room in `failures`. More are not limited.
     further_users: HashMap<IpAddr, FailureCount>,
     swept: Millis,
+    /// Where the beginning of each lockout is recorded. With `None`, it is not logged either.
+    record: Option<(Arc<Lockouts>, LoginEntrance)>,
 }
 
 struct FailureCount {
@@ -77,13 +124,20 @@ impl FailureCount {
 }
 
 impl LoginThrottle {
+    pub fn recorded_in(lockouts: &Arc<Lockouts>, entrance: LoginEntrance) -> LoginThrottle {
+        LoginThrottle {
+            record: Some((Arc::clone(lockouts), entrance)),
+            ..LoginThrottle::default()
+        }
+    }
+
     /// Must be called before the password decides how long a login waits. `is_refuted` says whether it is
     /// [known to be wrong](super::password_checker::PasswordChecker::refutes).
     pub fn arrive(
         &mut self,
         now: Millis,
         address: IpAddr,
-        user: &Arc<str>,
+        user: &GuessedUser,
         is_refuted: impl FnOnce() -> bool,
     ) -> GuessCount {
         if self.refuses(now, address, user, true) {
@@ -102,14 +156,14 @@ impl LoginThrottle {
         &mut self,
         now: Millis,
         address: IpAddr,
-        user: &Arc<str>,
+        user: &GuessedUser,
         guess: GuessCount,
         is_proven: bool,
     ) -> bool {
         // An outside backend has accepted a password that is not the stored one.
         if guess == GuessCount::Counted
             && is_proven
-            && let Some(known) = self.failures.get_mut(&(network(address), Arc::clone(user)))
+            && let Some(known) = self.failures.get_mut(&(network(address), user.clone()))
         {
             known.count = known.count.saturating_sub(1);
         }
@@ -128,19 +182,23 @@ impl LoginThrottle {
         &mut self,
         now: Millis,
         address: IpAddr,
-        user: &Arc<str>,
+        user: &GuessedUser,
         is_proven: bool,
     ) -> bool {
         let is_local = address.to_canonical().is_loopback();
         if is_proven && self.failures.is_empty() && self.further_users.is_empty() || is_local {
             return false;
         }
-        let key = (network(address), Arc::clone(user));
+        let key = (network(address), user.clone());
         let is_open = |count: &&mut FailureCount| count.is_open(now);
         let own = self.failures.get_mut(&key).filter(is_open);
         if let Some(known) = own.or_else(|| self.further_users.get_mut(&key.0).filter(is_open)) {
             known.count = known.count.saturating_add(u32::from(!is_proven));
-            return known.count > FAILURES_MAX;
+            let (count, since) = (known.count, known.since);
+            if !is_proven && count == FAILURES_MAX + 1 {
+                self.announce(key, WINDOW_MS - now.since(since));
+            }
+            return count > FAILURES_MAX;
         }
         if !is_proven {
             self.begin_count(now, key);
@@ -148,7 +206,21 @@ impl LoginThrottle {
         false
     }
 
-    fn begin_count(&mut self, now: Millis, key: (IpAddr, Arc<str>)) {
+    fn announce(&self, (address, user): (IpAddr, GuessedUser), ms: u64) {
+        let Some((lockouts, entrance)) = &self.record else {
+            return;
+        };
+        let (name, seconds) = (&*user.name, ms.div_ceil(1000));
+        tracing::warn!(%address, user = name, seconds, "a user is locked out after {FAILURES_MAX} failed logins");
+        lockouts.add(Lockout {
+            address,
+            entrance: *entrance,
+            user,
+            end: Instant::now() + Duration::from_millis(ms),
+        });
+    }
+
+    fn begin_count(&mut self, now: Millis, key: (IpAddr, GuessedUser)) {
         if now.since(self.swept) >= SWEEP_MS {
             self.swept = now;
             self.further_users.retain(|_, count| count.is_open(now));

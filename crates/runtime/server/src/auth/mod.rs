@@ -1,6 +1,7 @@
 //! Who may log in, and how passwords are checked.
 
 pub mod access;
+pub mod lockouts;
 pub mod login_throttle;
 pub mod password_checker;
 pub(crate) mod pending_logins;

@@ -13,6 +13,7 @@ use config::{PasswordConfig, SecretKey, ServerConfig, password};
 use serde::{Deserialize, Serialize};
 
 use crate::auth::access::chained::guessed_name;
+use crate::auth::lockouts::Lockouts;
 use crate::setup::users::{DEFAULT_USERS, has_default_secret, is_built_in};
 
 const LOOPBACK_ONLY: &str = "user is restricted to loopback";
@@ -25,6 +26,7 @@ pub struct RemoteLogins {
     named: RwLock<NamedUsers>,
     /// For each default name, a stored hash and whether it is that of the default password.
     checked: Mutex<HashMap<&'static str, (Arc<str>, bool)>>,
+    pub lockouts: Arc<Lockouts>,
 }
 
 /// The users that the configuration names.
@@ -73,6 +75,7 @@ impl From<NamedUsers> for RemoteLogins {
         RemoteLogins {
             named: RwLock::new(named),
             checked: Mutex::default(),
+            lockouts: Arc::default(),
         }
     }
 }

@@ -18,7 +18,7 @@ use logins::Secret;
 use super::chained::stored_hash;
 use super::outside::DeviceNames;
 use super::{AccessRules, DISABLED, LoginRefusal, NAME_SHOWN_MAX, name_in, verify_password};
-use crate::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
+use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::reactor::frontend_panics::CAUSED_A_PANIC;
@@ -98,7 +98,7 @@ impl Authenticator<'_> {
             Credentials::Password { name, password } => {
                 let proven = verify_password(self.topology, name, password, check);
                 if let Some(user) = self.topology.user(name) {
-                    self.limit_guesses(peer, &user.name, proven.is_ok())?;
+                    self.limit_guesses(peer, name, &GuessedUser::stored(user), proven.is_ok())?;
                 }
                 proven?
             }
@@ -119,7 +119,7 @@ impl Authenticator<'_> {
                         .into());
                 };
                 let is_proven = is_signed_with(secret.reveal());
-                self.limit_guesses(peer, &user.name, is_proven)?;
+                self.limit_guesses(peer, name, &GuessedUser::stored(user), is_proven)?;
                 if !is_proven {
                     return Err("wrong signature".into());
                 }
@@ -164,11 +164,11 @@ impl Authenticator<'_> {
     pub(super) fn arrive(
         self,
         peer: &Peer,
-        name: &Arc<str>,
+        user: &GuessedUser,
         is_refuted: impl FnOnce() -> bool,
     ) -> Self {
         let mut logins = self.rules.logins.borrow_mut();
-        self.after(logins.arrive(self.now, peer.remote.ip(), name, is_refuted))
+        self.after(logins.arrive(self.now, peer.remote.ip(), user, is_refuted))
     }
 
     /// Lets a login wait for a slow hash.
@@ -200,11 +200,12 @@ impl Authenticator<'_> {
     pub(super) fn limit_guesses(
         &self,
         peer: &Peer,
-        name: &Arc<str>,
+        name: &str,
+        user: &GuessedUser,
         is_proven: bool,
     ) -> Result<(), &'static str> {
         let mut logins = self.rules.logins.borrow_mut();
-        match logins.conclude(self.now, peer.remote.ip(), name, self.guess, is_proven) {
+        match logins.conclude(self.now, peer.remote.ip(), user, self.guess, is_proven) {
             true => {
                 note_lockout(self.topology, name, peer.remote.ip());
                 Err(TOO_MANY_FAILURES)
@@ -318,7 +319,9 @@ impl Authenticator<'_> {
         {
             let attempt = PasswordAttempt::new(self.topology, name, password);
             let own = self.topology.user(name).map_or(own, |user| {
-                own.arrive(peer, &user.name, || self.rules.passwords.refutes(attempt))
+                own.arrive(peer, &GuessedUser::stored(user), || {
+                    self.rules.passwords.refutes(attempt)
+                })
             });
             let attempt = attempt.after(own.guess);
             return match self.check_fast(peer, attempt) {

@@ -25,6 +25,7 @@ use gateway::access::{Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use logins::Chain;
 
+use crate::auth::lockouts::LoginEntrance;
 use crate::auth::login_throttle::{GuessCount, LoginThrottle};
 use crate::auth::password_checker::{AttemptId, PasswordAttempt, PasswordChecker};
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
@@ -103,7 +104,10 @@ impl AccessRules {
         AccessRules {
             anonymous,
             denied_log: SourceThrottle::default(),
-            logins: RefCell::default(),
+            logins: RefCell::new(LoginThrottle::recorded_in(
+                &remote.lockouts,
+                LoginEntrance::Clients,
+            )),
             passwords,
             remote,
             pending,

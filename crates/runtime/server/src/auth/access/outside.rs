@@ -13,9 +13,9 @@ use gateway::frontend::Peer;
 use logins::{Chain, ChainResult, LoginAttempt, LoginService, Secret};
 
 use super::authenticator::{ACTIVEMQ_ONLY, Authenticator, NO_STORED_USERS, is_of_activemq};
-use super::chained::{self, StoredPassword, guessed_name};
+use super::chained::{self, StoredPassword};
 use super::{LoginRefusal, finish_login};
-use crate::auth::login_throttle::{GuessCount, TOO_MANY_FAILURES, note_lockout};
+use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 
@@ -73,7 +73,7 @@ impl Authenticator<'_> {
             Credentials::Password { name, password } => {
                 let attempt = PasswordAttempt::new(self.topology, name, password);
                 let is_refuted = || chained::refutes(&chain, passwords, attempt);
-                own = own.arrive(peer, &guessed_name(name), is_refuted);
+                own = own.arrive(peer, &GuessedUser::typed(name, self.topology), is_refuted);
                 let known = chained::check_fast(&chain, passwords, attempt.after(own.guess));
                 let Some(is_right) = known else {
                     return Some(own.await_hash(pending, session, peer, attempt, device));
@@ -119,7 +119,11 @@ impl Authenticator<'_> {
         let is_locked_out = |it: Self| it.guess == GuessCount::LockedOut;
         if password.is_some()
             && (is_locked_out(*self)
-                || is_locked_out(self.arrive(peer, &guessed_name(name), || false)))
+                || is_locked_out(self.arrive(
+                    peer,
+                    &GuessedUser::typed(name, self.topology),
+                    || false,
+                )))
         {
             note_lockout(self.topology, name, peer.remote.ip());
             return Login::Finished(Err(self.deny(peer, name, TOO_MANY_FAILURES, None)));
@@ -159,7 +163,12 @@ impl Authenticator<'_> {
         let is_guess = login.result.as_ref().is_err_and(|it| it.is_guess);
         // A guesser's logins may all have begun before the first one has failed.
         if self
-            .limit_guesses(peer, &guessed_name(name), !is_guess)
+            .limit_guesses(
+                peer,
+                name,
+                &GuessedUser::typed(name, self.topology),
+                !is_guess,
+            )
             .is_err()
         {
             return Err(self.deny(peer, name, TOO_MANY_FAILURES, None));

@@ -286,6 +286,31 @@ fn a_remembered_wrong_password_counts_as_a_failure_each_time() {
     assert!(!admits(b"wrong") && !admits(b"sesame"));
 }
 
+#[test]
+fn a_lockout_is_recorded_for_its_user_and_ends_with_a_new_password() {
+    let (mut topology, rules) = (topology(), AccessRules::unconfigured());
+    let from = Peer {
+        remote: ([10, 0, 0, 7], 1).into(),
+        ..peer(Protocol::Amqp, HERE)
+    };
+    let admits = |topology: &Topology, password: &[u8]| {
+        let (access, name) = (rules.access(topology, Millis(0)), "ann");
+        access
+            .authenticate(&from, Credentials::Password { name, password })
+            .is_ok()
+    };
+    let recorded = |topology: &Topology, name: &str| {
+        let lockouts = rules.remote.lockouts.of(name, topology);
+        Vec::from_iter(lockouts.iter().map(|it| it.address))
+    };
+    assert!((0..110).all(|_| !admits(&topology, b"old")) && !admits(&topology, b"sesame"));
+    assert_eq!(recorded(&topology, "ann"), [from.remote.ip()]);
+    assert!(recorded(&topology, "guest").is_empty());
+    let renewed = UserSpec::configured("ann", &password::fast_hash(b"new").unwrap());
+    topology.apply(&TopologyFact::UserSet(renewed));
+    assert!(admits(&topology, b"new") && recorded(&topology, "ann").is_empty());
+}
+
 /// Rules whose logins wait for a hash until the test finishes them. `slow` has Argon2id, and `ann` a fast hash.
 struct WaitingLogins {
     topology: Topology,
