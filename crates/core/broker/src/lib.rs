@@ -34,6 +34,7 @@
 pub mod band;
 pub mod bookmark;
 pub mod bytes;
+pub mod checkpoint_bytes;
 pub mod command_batch;
 mod compact_map;
 pub mod counters;

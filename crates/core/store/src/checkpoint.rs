@@ -27,15 +27,20 @@
 //! keeps it: its ranges may be shorter than those in the seals, and releases without clusters must
 //! refuse it.
 
-use std::io::IoSlice;
+mod pieces;
+
+use std::io::{self, IoSlice};
 
 use crate::api::RecoveredCheckpoint;
-use crate::disk::{Disk, read_all};
+use crate::disk::{Disk, DiskFile};
 use crate::error::{REMEDY_ROOT, StoreError, is_full};
-use crate::format::{NumberReader, VERSION, crc, crc_of, u32_at};
+use crate::format::{NumberReader, VERSION, crc, u32_at};
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
 use crate::page_file::PageSlotSet;
 use crate::segment::{LogSegment, ShardRange};
+use pieces::{CheckpointPieces, StateParts};
+
+pub(crate) use pieces::StateUse;
 
 const HEADER_BYTES: usize = 96;
 const REPLICATED_VERSION: u32 = 2;
@@ -159,8 +164,8 @@ impl CheckpointFile {
         last >= self.row(shard).map_or(LogIndex::ZERO, |row| row.low_water)
     }
 
-    /// Header and body without the state, which is large: it is written after them without a copy.
-    fn encode(&self, node: NodeId) -> Vec<u8> {
+    /// What is between the header and the state.
+    fn encode_body(&self) -> Vec<u8> {
         let mut body = Vec::new();
         for row in &self.shards {
             body.push(row.shard.number());
@@ -182,8 +187,19 @@ impl CheckpointFile {
                 .for_each(|range| range.encode_bounds(&mut body));
         }
         body.extend_from_slice(self.pages.as_bytes());
-        let length = HEADER_BYTES + body.len() + self.state.len();
-        let mut b = Vec::with_capacity(HEADER_BYTES + body.len());
+        body
+    }
+
+    /// `sum` is the checksum of the body and the state.
+    fn encode_header(
+        &self,
+        node: NodeId,
+        body_bytes: usize,
+        state_bytes: usize,
+        sum: u32,
+    ) -> Vec<u8> {
+        let length = HEADER_BYTES + body_bytes + state_bytes;
+        let mut b = Vec::with_capacity(HEADER_BYTES);
         b.extend_from_slice(b"TroikaCp");
         let version = match self.is_replicated {
             true => REPLICATED_VERSION,
@@ -199,21 +215,23 @@ impl CheckpointFile {
         b.extend_from_slice(&(self.shards.len() as u32).to_le_bytes());
         b.extend_from_slice(&(self.segments.len() as u32).to_le_bytes());
         b.extend_from_slice(&(self.pages.as_bytes().len() as u32).to_le_bytes());
-        b.extend_from_slice(&crc_of(&[&body, &self.state]).to_le_bytes());
-        b.extend_from_slice(&(self.state.len() as u64).to_le_bytes());
+        b.extend_from_slice(&sum.to_le_bytes());
+        b.extend_from_slice(&(state_bytes as u64).to_le_bytes());
         b.extend_from_slice(&[0; 4]);
         let sum = crc(&b);
         b.extend_from_slice(&sum.to_le_bytes());
-        b.extend_from_slice(&body);
         b
     }
 
+    /// `bytes` end before the state, which stays empty. `sum` is the checksum of all that follows the header.
     fn decode(
         bytes: &[u8],
+        file_bytes: u64,
+        sum: u32,
         node: NodeId,
         sequence: u64,
     ) -> Result<CheckpointFile, CheckpointDamage> {
-        let Some((header, body)) = bytes.split_at_checked(HEADER_BYTES) else {
+        let Some(header) = bytes.get(..HEADER_BYTES) else {
             return Err(CheckpointDamage::Bad("the file is shorter than its header"));
         };
         if header[..8] != *b"TroikaCp" || u32_at(header, 92) != crc(&header[..92]) {
@@ -222,19 +240,19 @@ impl CheckpointFile {
         if ![u32::from(VERSION), REPLICATED_VERSION].contains(&u32_at(header, 8)) {
             return Err(CheckpointDamage::Version(u32_at(header, 8)));
         }
-        if crc(body) != u32_at(header, 76) {
+        if sum != u32_at(header, 76) {
             return Err(CheckpointDamage::Bad("the checksum of the body is wrong"));
         }
-        Self::parse(bytes, node, sequence).ok_or(CheckpointDamage::Bad(
+        Self::parse(bytes, file_bytes, node, sequence).ok_or(CheckpointDamage::Bad(
             "the contents contradict the header or belong to another node",
         ))
     }
 
-    fn parse(bytes: &[u8], node: NodeId, sequence: u64) -> Option<CheckpointFile> {
+    fn parse(bytes: &[u8], file_bytes: u64, node: NodeId, sequence: u64) -> Option<CheckpointFile> {
         let mut cut = NumberReader(bytes);
         cut.bytes(16)?;
         let owned = cut.u128()? == node.0 && cut.u64()? == sequence;
-        let whole = cut.u64()? == bytes.len() as u64;
+        let whole = cut.u64()? == file_bytes;
         let (replay_from, synced_to) = (cut.u64()?, cut.u64()?);
         let (shard_count, segment_count) = (cut.u32()?, cut.u32()?);
         let page_bytes = cut.u32()? as usize;
@@ -263,8 +281,8 @@ impl CheckpointFile {
             segments.push(segment);
         }
         let pages = PageSlotSet::from_bytes(cut.bytes(page_bytes)?);
-        let state = cut.bytes(usize::try_from(state_bytes).ok()?)?.to_vec();
-        (owned && whole && cut.0.is_empty()).then_some(CheckpointFile {
+        let has_state = state_bytes.checked_add(bytes.len() as u64) == Some(file_bytes);
+        (owned && whole && has_state && cut.0.is_empty()).then_some(CheckpointFile {
             sequence,
             is_replicated: u32_at(bytes, 8) == REPLICATED_VERSION,
             replay_from,
@@ -272,17 +290,25 @@ impl CheckpointFile {
             shards,
             segments,
             pages,
-            state,
+            state: Vec::new(),
         })
     }
 
     /// On return, the file and its name are durable.
     pub fn write(&self, disk: &dyn Disk, node: NodeId) -> Result<(), StoreError> {
-        write_whole(
-            disk,
-            &CheckpointFile::file(self.sequence),
-            &[&self.encode(node), &self.state],
-        )
+        let state = |out: &mut dyn FnMut(&[u8])| out(&self.state);
+        self.write_with(disk, node, &state).map(drop)
+    }
+
+    /// Like [`CheckpointFile::write`], with a state that is not in memory. Returns its size.
+    pub fn write_with(
+        &self,
+        disk: &dyn Disk,
+        node: NodeId,
+        state: StateParts<'_>,
+    ) -> Result<usize, StoreError> {
+        let name = CheckpointFile::file(self.sequence);
+        replace_file(disk, &name, |file| self.write_pieces(file, node, state))
     }
 
     /// Reads and verifies a checkpoint. An unknown version is an error at once; damage is returned
@@ -292,12 +318,22 @@ impl CheckpointFile {
         node: NodeId,
         sequence: u64,
     ) -> Result<Result<CheckpointFile, StoreError>, StoreError> {
+        CheckpointFile::read_for(StateUse::Keep, disk, node, sequence)
+    }
+
+    /// Like [`CheckpointFile::read`]. A state that is only verified stays empty.
+    pub fn read_for(
+        usage: StateUse,
+        disk: &dyn Disk,
+        node: NodeId,
+        sequence: u64,
+    ) -> Result<Result<CheckpointFile, StoreError>, StoreError> {
         let file = CheckpointFile::file(sequence);
-        let bytes = disk
+        let pieces = disk
             .open(&file)
-            .and_then(|open| read_all(&*open))
+            .and_then(|open| CheckpointPieces::read(&*open, usage))
             .map_err(StoreError::io(&file, "read"))?;
-        match CheckpointFile::decode(&bytes, node, sequence) {
+        match pieces.decode(node, sequence) {
             Ok(checkpoint) => Ok(Ok(checkpoint)),
             Err(CheckpointDamage::Version(version)) => {
                 let what = format!("a checkpoint of version {version}");
@@ -324,6 +360,16 @@ enum CheckpointDamage {
 
 /// Writes a file of the data directory atomically and durably.
 pub(crate) fn write_whole(disk: &dyn Disk, name: &str, parts: &[&[u8]]) -> Result<(), StoreError> {
+    let mut slices: Vec<_> = parts.iter().map(|part| IoSlice::new(part)).collect();
+    replace_file(disk, name, |file| file.write_vectored_at(&mut slices, 0))
+}
+
+/// Like [`write_whole`], with a function that fills the empty file.
+fn replace_file<T>(
+    disk: &dyn Disk,
+    name: &str,
+    fill: impl FnOnce(&dyn DiskFile) -> io::Result<T>,
+) -> Result<T, StoreError> {
     let draft = format!("{name}.tmp");
     let there = disk.list("").map_err(StoreError::io("", "list"))?;
     if there.contains(&draft) {
@@ -333,18 +379,17 @@ pub(crate) fn write_whole(disk: &dyn Disk, name: &str, parts: &[&[u8]]) -> Resul
     let file = disk
         .create(&draft)
         .map_err(StoreError::io(&draft, "create"))?;
-    let mut slices: Vec<_> = parts.iter().map(|part| IoSlice::new(part)).collect();
-    if let Err(error) = file.write_vectored_at(&mut slices, 0) {
-        if is_full(&error) {
-            disk.remove(&draft)
-                .map_err(StoreError::io(&draft, "remove"))?;
-        }
-        return Err(StoreError::io(&draft, "write")(error));
+    let filled = fill(&*file);
+    if filled.as_ref().is_err_and(is_full) {
+        disk.remove(&draft)
+            .map_err(StoreError::io(&draft, "remove"))?;
     }
+    let filled = filled.map_err(StoreError::io(&draft, "write"))?;
     file.sync_data().map_err(StoreError::io(&draft, "sync"))?;
     disk.rename(&draft, name)
         .map_err(StoreError::io(name, "rename a draft to"))?;
-    disk.sync_dir("").map_err(StoreError::io("", "sync"))
+    disk.sync_dir("").map_err(StoreError::io("", "sync"))?;
+    Ok(filled)
 }
 
 #[cfg(test)]
@@ -375,23 +420,25 @@ mod tests {
             state: b"the ledger".to_vec(),
         };
         let whole = |checkpoint: &CheckpointFile| {
-            let root = checkpoint.encode(NodeId(5));
-            [&root[..], &checkpoint.state].concat()
+            let (body, state) = (checkpoint.encode_body(), &checkpoint.state[..]);
+            let sum = crate::format::crc_of(&[&body, state]);
+            let header = checkpoint.encode_header(NodeId(5), body.len(), state.len(), sum);
+            [&header[..], &body, state].concat()
+        };
+        let decode = |bytes: &[u8], node| {
+            CheckpointPieces::begin(bytes, bytes.len() as u64, StateUse::Keep).decode(node, 7)
         };
         let mut bytes = whole(&checkpoint);
-        let read = CheckpointFile::decode(&bytes, NodeId(5), 7).ok().unwrap();
+        let read = decode(&bytes, NodeId(5)).ok().unwrap();
         assert_eq!(whole(&read), bytes);
         assert_eq!(
             read.pages.iter().collect::<Vec<_>>(),
             [PageFileSlot(3), PageFileSlot(70)]
         );
-        assert!(CheckpointFile::decode(&bytes, NodeId(6), 7).is_err());
+        assert!(decode(&bytes, NodeId(6)).is_err());
         for bit in 0..bytes.len() * 8 {
             bytes[bit / 8] ^= 1 << (bit % 8);
-            assert!(
-                CheckpointFile::decode(&bytes, NodeId(5), 7).is_err(),
-                "bit {bit}"
-            );
+            assert!(decode(&bytes, NodeId(5)).is_err(), "bit {bit}");
             bytes[bit / 8] ^= 1 << (bit % 8);
         }
     }

@@ -1,6 +1,6 @@
 //! Finds the roots of recovery: the node id and the newest valid checkpoints.
 
-use crate::checkpoint::{CheckpointFile, write_whole};
+use crate::checkpoint::{CheckpointFile, StateUse, write_whole};
 use crate::disk::{Disk, list_if_there, read_all};
 use crate::error::{REMEDY_ROOT, StoreError};
 use crate::format::{VERSION, decode_node, encode_node};
@@ -108,7 +108,12 @@ impl CheckpointFiles {
                 roots.outdated.push(name);
                 continue;
             }
-            match CheckpointFile::read(disk, node, sequence)? {
+            let usage = if roots.kept.is_empty() {
+                StateUse::Keep
+            } else {
+                StateUse::Verify
+            };
+            match CheckpointFile::read_for(usage, disk, node, sequence)? {
                 Ok(checkpoint) => roots.kept.insert(0, checkpoint),
                 Err(damage) => {
                     let cause = damage.cause();

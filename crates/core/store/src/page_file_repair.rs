@@ -2,7 +2,7 @@
 //! never deleted. A file that cannot be used at all is replaced by an empty one; then no page of
 //! any checkpoint can be read until the pages are rebuilt.
 
-use crate::checkpoint::CheckpointFile;
+use crate::checkpoint::{CheckpointFile, StateUse};
 use crate::checkpoint_files::{node_id, segment_files};
 use crate::disk::Disk;
 use crate::error::StoreError;
@@ -49,7 +49,7 @@ pub fn replace_page_file(disk: &dyn Disk) -> Result<Option<String>, StoreError> 
         .iter()
         .filter_map(|name| CheckpointFile::sequence_of(name))
     {
-        if let Ok(checkpoint) = CheckpointFile::read(disk, node, sequence)? {
+        if let Ok(checkpoint) = CheckpointFile::read_for(StateUse::Verify, disk, node, sequence)? {
             let last = checkpoint.pages.iter().map(|slot| slot.0).max();
             slots = slots.max(last.map_or(0, |last| u64::from(last) + 1));
         }

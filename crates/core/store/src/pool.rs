@@ -240,14 +240,13 @@ impl StorePool {
     /// needs. Returns the size of the state.
     fn checkpoint(
         &self,
-        mut checkpoint: CheckpointFile,
+        checkpoint: CheckpointFile,
         encode: StateEncoder,
     ) -> Result<usize, StoreError> {
-        checkpoint.state = encode();
         self.pages.sync()?;
-        loop {
-            match checkpoint.write(&*self.disk, self.node) {
-                Ok(()) => break,
+        let state_bytes = loop {
+            match checkpoint.write_with(&*self.disk, self.node, &*encode) {
+                Ok(state_bytes) => break state_bytes,
                 Err(error) if error.is_full() => {
                     if !self.spares.release_one()? {
                         return Err(error);
@@ -255,8 +254,8 @@ impl StorePool {
                 }
                 Err(error) => return Err(error),
             }
-        }
-        let state_bytes = std::mem::take(&mut checkpoint.state).len();
+        };
+        drop(encode);
         self.spares.reserve_for_checkpoint(state_bytes as u64);
         let UnneededFiles { outdated, segments } = self.take_unneeded(checkpoint);
         for name in outdated {

@@ -172,10 +172,6 @@ impl Store {
             let state = std::mem::take(&mut checkpoint.state);
             checkpoint.recovered(state)
         });
-        // The states are large, and the older one is not needed again.
-        for checkpoint in &mut opened.kept {
-            checkpoint.state = Vec::new();
-        }
         let page_maps = opened
             .kept
             .iter()
@@ -512,13 +508,14 @@ impl Store {
         pages: impl IntoIterator<Item = PageFileSlot>,
         now: LogTime,
     ) {
-        self.checkpoint_with(move || state, marks, pages, now);
+        self.checkpoint_with(move |out| out(&state), marks, pages, now);
     }
 
     /// Like [`Store::checkpoint`], but the thread that writes the checkpoint also encodes its state.
+    /// `encode` passes it on in consecutive parts. It is called again if the disk was full.
     pub fn checkpoint_with(
         &mut self,
-        encode: impl FnOnce() -> Vec<u8> + Send + 'static,
+        encode: impl Fn(&mut dyn FnMut(&[u8])) + Send + 'static,
         marks: &[ShardCheckpoint],
         pages: impl IntoIterator<Item = PageFileSlot>,
         now: LogTime,

@@ -23,8 +23,8 @@ pub(crate) struct EntriesTicket {
     pub as_of: WriteNumber,
 }
 
-/// Returns the state of a checkpoint.
-pub(crate) type StateEncoder = Box<dyn FnOnce() -> Vec<u8> + Send>;
+/// Passes the state of a checkpoint to a function, in consecutive parts.
+pub(crate) type StateEncoder = Box<dyn Fn(&mut dyn FnMut(&[u8])) + Send>;
 
 /// Work that reads or takes long.
 pub(crate) enum StoreTask {

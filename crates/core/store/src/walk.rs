@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::checkpoint::CheckpointFile;
+use crate::checkpoint::{CheckpointFile, StateUse};
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
@@ -325,7 +325,7 @@ impl LogVerifier {
 
     fn checkpoint(&mut self, sequence: u64, bytes: u64) -> VerifyProgress {
         let plan = &self.walk.plan;
-        let read = CheckpointFile::read(&*plan.disk, plan.node, sequence);
+        let read = CheckpointFile::read_for(StateUse::Verify, &*plan.disk, plan.node, sequence);
         self.bytes_before += bytes;
         let damage = match read {
             Ok(Ok(_)) => None,

@@ -36,11 +36,10 @@ impl CheckpointState<'_> {
     }
 }
 
-/// Puts a replica's state before that of the node.
-pub(crate) fn add_replica(state: &mut Vec<u8>, replica: &[u8]) {
+/// What precedes the state of the node in a member's checkpoint.
+pub(crate) fn member_head(replica: &[u8]) -> Vec<u8> {
     let length = u32::try_from(replica.len()).expect("members and terms take a few kilobytes");
-    let head = [&[MEMBER_TAG][..], &length.to_le_bytes(), replica].concat();
-    state.splice(..0, head);
+    [&[MEMBER_TAG][..], &length.to_le_bytes(), replica].concat()
 }
 
 #[cfg(test)]
@@ -51,7 +50,7 @@ mod tests {
     fn both_parts_are_read_back_and_a_short_state_is_refused() {
         let mut state = vec![1, 2, 3];
         assert_eq!(CheckpointState::decode(Some(&state)).unwrap().replica, None);
-        add_replica(&mut state, b"members");
+        state.splice(..0, member_head(b"members"));
         let read = CheckpointState::decode(Some(&state)).unwrap();
         assert_eq!(read.node, Some(&[1, 2, 3][..]));
         assert_eq!(read.replica, Some(&b"members"[..]));

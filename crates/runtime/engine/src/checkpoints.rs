@@ -4,7 +4,7 @@ use broker::id::Millis;
 use broker::node::NodeCheckpoint;
 use store::ShardCheckpoint;
 
-use super::checkpoint_state::add_replica;
+use super::checkpoint_state::member_head;
 use super::{BrokerEngine, SHARD, from_store, to_store};
 
 impl BrokerEngine {
@@ -116,19 +116,21 @@ impl BrokerEngine {
         });
         let replica = replica.map(|replica| replica.checkpoint_state(applied));
         let page_count = pages.len();
-        let encode = move || {
-            let mut state = state.encode();
-            let state_bytes = state.len();
+        let encode = move |out: &mut dyn FnMut(&[u8])| {
+            if let Some(replica) = &replica {
+                out(&member_head(replica));
+            }
+            let mut state_bytes = 0;
+            state.write(&mut |part| {
+                state_bytes += part.len();
+                out(part);
+            });
             tracing::debug!(
                 applied = at.0,
                 state_bytes,
                 pages = page_count,
                 "checkpoint"
             );
-            if let Some(replica) = replica {
-                add_replica(&mut state, &replica);
-            }
-            state
         };
         let mark = ShardCheckpoint {
             shard: SHARD,

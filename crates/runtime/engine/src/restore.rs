@@ -1,6 +1,7 @@
 //! Restores a node from a checkpoint and the log entries after it. A start writes full index pages
 //! meanwhile, as the run did, to slots that no checkpoint names.
 
+use broker::checkpoint_bytes::CheckpointBytes;
 use broker::id::{Index, Millis};
 use broker::node::{MACHINE_VERSION, Node, NodeConfig};
 use cluster::{LogSummary, ReplicaError};
@@ -20,14 +21,21 @@ pub(crate) struct RestoredNode {
 
 impl RestoredNode {
     /// As of the checkpoint with this state, or new.
-    fn from_state(config: NodeConfig, state: Option<&[u8]>) -> Result<RestoredNode, EngineError> {
-        let state = CheckpointState::decode(state)?;
+    fn from_state(config: NodeConfig, state: Option<Vec<u8>>) -> Result<RestoredNode, EngineError> {
+        let parts = CheckpointState::decode(state.as_deref())?;
+        let summary = LogSummary::from_checkpoint(parts.replica)?;
+        let node_bytes = parts.node.map_or(0, <[u8]>::len);
+        let node = match state {
+            Some(state) => {
+                let from = state.len() - node_bytes;
+                Node::restore_from(config, CheckpointBytes::owned(state, from))
+                    .map_err(EngineError::Restore)?
+            }
+            None => Node::new(config),
+        };
         Ok(RestoredNode {
-            node: match state.node {
-                Some(state) => Node::restore(config, state).map_err(EngineError::Restore)?,
-                None => Node::new(config),
-            },
-            summary: LogSummary::from_checkpoint(state.replica)?,
+            node,
+            summary,
             replayed: 0,
         })
     }
@@ -53,7 +61,7 @@ pub(crate) fn started(
     config: NodeConfig,
     checked: &mut CheckedStore,
 ) -> Result<RestoredNode, EngineError> {
-    let mut restored = RestoredNode::from_state(config, checked.take_state().as_deref())?;
+    let mut restored = RestoredNode::from_state(config, checked.take_state())?;
     let member = checked.member();
     for entry in checked.replay() {
         let entry = entry?;
@@ -87,7 +95,7 @@ pub(crate) fn started(
 /// The node of an inspected directory with all its entries, also those that a member has not committed.
 pub(crate) fn inspected(directory: &store::Inspection) -> Result<RestoredNode, EngineError> {
     let state = directory.checkpoint().map(|checkpoint| checkpoint.state);
-    let mut restored = RestoredNode::from_state(crate::node_config(), state.as_deref())?;
+    let mut restored = RestoredNode::from_state(crate::node_config(), state)?;
     for entry in directory.replay() {
         let entry = entry?;
         restored.summary.add(&entry)?;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::owner_passes::charging;
 use super::{Node, NodeConfig};
-use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::bytes::{ByteWriter, Undecodable};
+use crate::checkpoint_bytes::CheckpointBytes;
 use crate::event::PageSlot;
 use crate::id::{Index, ShardId};
 use crate::record::MESSAGE_VERSION;
@@ -41,8 +42,13 @@ pub struct NodeSnapshot {
 impl NodeSnapshot {
     /// What [`Node::restore`] reads.
     pub fn encode(self) -> Vec<u8> {
-        let mut topology = Vec::new();
-        self.topology.encode_checkpoint(&mut topology);
+        let mut state = Vec::new();
+        self.write(&mut |part| state.extend_from_slice(part));
+        state
+    }
+
+    /// Passes the bytes of [`NodeSnapshot::encode`] on in consecutive parts, without a copy of the whole.
+    pub fn write(&self, out: &mut dyn FnMut(&[u8])) {
         let mut head = vec![STATE_VERSION];
         match self.last_extended {
             None => head.put_u8(MESSAGE_VERSION),
@@ -51,30 +57,37 @@ impl NodeSnapshot {
                 head.put_number(index.0);
             }
         }
-        head.put_bytes(&topology);
-        let mut state = head;
-        state.reserve(self.shard_state.iter().map(|part| part.len()).sum());
-        for part in self.shard_state {
-            state.extend_from_slice(&part);
+        out(&head);
+        self.topology.write_checkpoint(out);
+        for part in &self.shard_state {
+            out(part);
         }
-        self.retained.encode_section(&mut state);
-        state
+        self.retained.write_section(out);
     }
 }
 
 impl Node {
     /// Starts the recovery from a checkpoint; call `replay` and `begin_lead` next.
     pub fn restore(config: NodeConfig, state: &[u8]) -> Result<Node, Undecodable> {
+        Node::restore_from(config, CheckpointBytes::borrowed(state))
+    }
+
+    /// Like [`Node::restore`], with bytes that may be freed meanwhile.
+    pub fn restore_from(
+        config: NodeConfig,
+        mut state: CheckpointBytes<'_>,
+    ) -> Result<Node, Undecodable> {
         let mut node = Node::new(config.clone());
-        let mut reader = ByteReader::new(state);
-        if reader.u8()? != STATE_VERSION {
-            return Err(Undecodable("state version"));
-        }
-        let last_extended = match reader.u8()? {
-            ..=MESSAGE_VERSION => Index(0),
-            MESSAGE_VERSION_EXTENDED => Index(reader.number()?),
-            _ => return Err(Undecodable("message version")),
-        };
+        let last_extended = state.read(|reader| {
+            if reader.u8()? != STATE_VERSION {
+                return Err(Undecodable("state version"));
+            }
+            match reader.u8()? {
+                ..=MESSAGE_VERSION => Ok(Index(0)),
+                MESSAGE_VERSION_EXTENDED => Ok(Index(reader.number()?)),
+                _ => Err(Undecodable("message version")),
+            }
+        })?;
         let NodeConfig {
             addresses,
             implicit_binding,
@@ -84,10 +97,11 @@ impl Node {
             partition_age_ms: _,
             default_age_ms: _,
         } = &config;
+        let length = state.read(|reader| reader.count())?;
         node.visible =
-            Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;
+            Topology::new(addresses, *implicit_binding, *limits).restored(&mut state, length)?;
         let log = &mut node.shards[ShardId::LOG];
-        log.restore(&mut reader)?;
+        state.read(|reader| log.restore(reader))?;
         log.state.last_extended = last_extended;
         log.state.restore_options(&node.visible);
         Ok(node)

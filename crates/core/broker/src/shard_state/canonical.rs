@@ -37,7 +37,9 @@ impl ShardState {
             out.put_number(queue.0);
             history.encode_summary(out);
         }
-        self.retained.sets().encode_section(out);
+        self.retained
+            .sets()
+            .write_section(&mut |part| out.extend_from_slice(part));
     }
 
     /// The index entries of all live messages, in the order of [`ShardState::encode_canonical`].

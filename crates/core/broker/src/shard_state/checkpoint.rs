@@ -42,10 +42,10 @@ const STORE_TIMES: u8 = 17;
 
 impl RetainedSets {
     /// The last section.
-    pub fn encode_section(&self, out: &mut Vec<u8>) {
+    pub fn write_section(&self, out: &mut dyn FnMut(&[u8])) {
         if !self.0.is_empty() {
-            out.put_u8(RETAINED);
-            self.encode(out);
+            out(&[RETAINED]);
+            self.write(out);
         }
     }
 }
@@ -62,7 +62,9 @@ impl ShardState {
             encode_partition(*id, partition, out);
         }
         self.encode_rest(MACHINE_VERSION, out);
-        self.retained.sets().encode_section(out);
+        self.retained
+            .sets()
+            .write_section(&mut |part| out.extend_from_slice(part));
     }
 
     /// The bytes of [`ShardState::encode`] in parts, of which the unchanged ones are not encoded again. The retained

@@ -184,17 +184,21 @@ impl RetainedTable {
 }
 
 impl RetainedSets {
-    /// What [`RetainedTable::decode`] reads.
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        out.put_number(self.0.len() as u64);
+    /// Passes on what [`RetainedTable::decode`] reads, an entry at a time.
+    pub(super) fn write(&self, out: &mut dyn FnMut(&[u8])) {
+        let mut part = Vec::new();
+        part.put_number(self.0.len() as u64);
         for (set, index) in &self.0 {
-            set.encode(out);
-            out.put_number(index.len() as u64);
+            set.encode(&mut part);
+            part.put_number(index.len() as u64);
             for (key, entry) in &index.0 {
-                out.put_str(&key.0);
-                entry.encode(out);
+                part.put_str(&key.0);
+                entry.encode(&mut part);
+                out(&part);
+                part.clear();
             }
         }
+        out(&part);
     }
 }
 

@@ -11,7 +11,8 @@ use super::user::UserSpec;
 use super::{
     Binding, IdCounters, ImplicitBindingRule, Queue, Topology, TopologyLimits, TopologyScope,
 };
-use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
+use crate::bytes::{ByteWriter, Undecodable, put_sized};
+use crate::checkpoint_bytes::CheckpointBytes;
 use crate::id::{AddressId, Durability, NamespaceId};
 
 const ONE_NAMESPACE: u8 = 1;
@@ -27,6 +28,25 @@ enum DurablePart<'t> {
 impl Topology {
     /// Appends the durable part. Takes time in proportion to the size of the topology.
     pub fn encode_checkpoint(&self, out: &mut Vec<u8>) {
+        self.encode_counters(out);
+        self.encode_facts(out);
+    }
+
+    /// Passes on the length and the bytes of [`Topology::encode_checkpoint`]. It encodes each fact twice, so that only
+    /// one is in memory.
+    pub(crate) fn write_checkpoint(&self, out: &mut dyn FnMut(&[u8])) {
+        let (mut count, mut fact_bytes) = (0, 0);
+        self.for_each_encoded(|fact| (count, fact_bytes) = (count + 1, fact_bytes + fact.len()));
+        let (mut length, mut head) = (Vec::new(), Vec::new());
+        self.encode_counters(&mut head);
+        head.put_number(count);
+        length.put_number((head.len() + fact_bytes) as u64);
+        out(&length);
+        out(&head);
+        self.for_each_encoded(out);
+    }
+
+    fn encode_counters(&self, out: &mut Vec<u8>) {
         if self.counters.namespace == 1 {
             out.put_u8(ONE_NAMESPACE);
         } else {
@@ -41,7 +61,6 @@ impl Topology {
         ] {
             out.put_number(counter);
         }
-        self.encode_facts(out);
     }
 
     /// Appends the durable part for a digest: without the counters, but with the predeclared addresses
@@ -62,16 +81,26 @@ impl Topology {
 
     fn encode_facts(&self, out: &mut Vec<u8>) {
         let (mut count, mut facts) = (0, Vec::new());
-        self.durable_parts(|part| {
+        self.for_each_encoded(|fact| {
             count += 1;
-            put_sized(&mut facts, |out| match part {
+            facts.extend_from_slice(fact);
+        });
+        out.put_number(count);
+        out.extend_from_slice(&facts);
+    }
+
+    /// Visits each fact of the durable part, with its length in front.
+    fn for_each_encoded(&self, mut visit: impl FnMut(&[u8])) {
+        let mut encoded = Vec::new();
+        self.durable_parts(|part| {
+            encoded.clear();
+            put_sized(&mut encoded, |out| match part {
                 DurablePart::Queue(queue) => queue.encode(out),
                 DurablePart::Binding(binding) => binding.encode(out),
                 DurablePart::Other(fact) => fact.encode(out),
             });
+            visit(&encoded);
         });
-        out.put_number(count);
-        out.extend_from_slice(&facts);
     }
 
     /// Decodes a checkpoint and rejects extra bytes. The caller passes the predeclared addresses, as
@@ -82,24 +111,37 @@ impl Topology {
         implicit_binding: ImplicitBindingRule,
         limits: TopologyLimits,
     ) -> Result<Topology, Undecodable> {
-        let mut reader = ByteReader::new(bytes);
-        let namespace = match reader.u8()? {
-            ONE_NAMESPACE => 1,
-            NAMESPACES => reader.number()?,
-            _ => return Err(Undecodable("topology version")),
-        };
-        let counters = IdCounters {
-            namespace,
-            address: reader.number()?,
-            queue: reader.number()?,
-            binding: reader.number()?,
-            group: reader.number()?,
-        };
-        let mut topology = Topology::new(predeclared, implicit_binding, limits);
-        for _ in 0..reader.count()? {
-            topology.apply_read(&TopologyFact::decode(reader.bytes()?)?)?;
+        let input = &mut CheckpointBytes::borrowed(bytes);
+        Topology::new(predeclared, implicit_binding, limits).restored(input, bytes.len())
+    }
+
+    /// Fills a new topology from the next `length` bytes.
+    pub(crate) fn restored(
+        self,
+        input: &mut CheckpointBytes<'_>,
+        length: usize,
+    ) -> Result<Topology, Undecodable> {
+        let behind = input.left().checked_sub(length);
+        let behind = behind.ok_or(Undecodable("end of bytes"))?;
+        let counters = input.read(|reader| {
+            let namespace = match reader.u8()? {
+                ONE_NAMESPACE => 1,
+                NAMESPACES => reader.number()?,
+                _ => return Err(Undecodable("topology version")),
+            };
+            Ok(IdCounters {
+                namespace,
+                address: reader.number()?,
+                queue: reader.number()?,
+                binding: reader.number()?,
+                group: reader.number()?,
+            })
+        })?;
+        let mut topology = self;
+        for _ in 0..input.read(|reader| reader.count())? {
+            topology.apply_read(&input.read(|reader| TopologyFact::decode(reader.bytes()?))?)?;
         }
-        if !reader.is_empty() {
+        if input.left() != behind {
             return Err(Undecodable("topology end"));
         }
         let reached = &mut topology.counters;

@@ -87,10 +87,9 @@ impl CheckedLog {
         self.found.as_ref()?.scan.kept.last()
     }
 
-    /// Takes the state of the current checkpoint, and frees that of the older one.
+    /// Takes the state of the current checkpoint. That of the older one is not in memory.
     pub fn take_state(&mut self) -> Option<Vec<u8>> {
-        let (current, older) = self.found.as_mut()?.scan.kept.split_last_mut()?;
-        older.iter_mut().for_each(|it| it.state = Vec::new());
+        let current = self.found.as_mut()?.scan.kept.last_mut()?;
         Some(std::mem::take(&mut current.state))
     }
 
