@@ -127,6 +127,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::CertificateBroken | FindingCode::CertificateExpires => {
             "troika list certificates".to_owned()
         }
+        FindingCode::BacklogBlocks => "troika memory".to_owned(),
         FindingCode::Suspended => "troika rabbitmqctl resume_listeners".to_owned(),
         FindingCode::FrontendPanic => "troika log".to_owned(),
         FindingCode::PortTaken => "ss -ltnp".to_owned(),

@@ -160,7 +160,8 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.truncate(FINDINGS_MAX);
     let (listing, faults) = name_servers::faults(handle)?;
     found.extend(faults);
-    found.extend(limits::full_vhosts(&topology));
+    found.extend(limits::full_vhosts(handle, &topology)?);
+    found.extend(limits::blocking_backlogs(&topology));
     found.extend(logins::failing(&state.logins));
     found.extend(
         crate::tables::reports(state)?

@@ -80,6 +80,7 @@ use crate::auth::access::AccessRules;
 use crate::error::ServerError;
 use crate::lifecycle::reload::Reload;
 use crate::logs::audit::AuditLog;
+use crate::logs::blocks::BlockLog;
 use crate::logs::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::mailbox::ControlMailbox;
 use crate::net::connection::READ_BYTES;
@@ -180,6 +181,7 @@ pub(crate) struct Reactor {
     tls: Arc<ServerTls>,
     audit: AuditLog,
     drops: ReportedDrops,
+    blocks: BlockLog,
     exhaustions: ReportedExhaustions,
     /// Limits log lines about failed TLS connections, by their reason.
     tls_log: KeyedThrottle<String>,
@@ -272,6 +274,7 @@ impl Reactor {
             tls,
             audit,
             drops: ReportedDrops::default(),
+            blocks: BlockLog::default(),
             exhaustions: ReportedExhaustions::default(),
             tls_log: KeyedThrottle::new(1),
             event_loop,
@@ -412,6 +415,7 @@ impl Reactor {
         self.send_to_peers()?;
         self.report_drops();
         self.report_exhaustions();
+        (self.blocks).follow(self.event_loop.engine.topology(), self.event_loop.now);
         self.report_limits();
         let has_synced = self.event_loop.engine.node().applied() != applied;
         work.has_output = self.event_loop.connections.has_new_output();

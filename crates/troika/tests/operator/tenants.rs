@@ -244,10 +244,17 @@ fn delayed_messages_fill_a_virtual_host_also_after_a_restart_until_they_are_canc
     };
     await_full(true);
     publish(api, "%2F/amq.direct", "", "another tenant");
+    let status = troika(dir, "status").stdout;
+    assert!(String::from_utf8_lossy(&status).contains("`troika scheduled cancel`"));
+    assert_eq!(
+        row(&json(dir, "disk")["owners"], "kind", "scheduled")["vhost"],
+        "shop"
+    );
     drop(server);
-    let (_server, api) = start(dir);
+    let (server, api) = start(dir);
     await_full(true);
     done(dir, "scheduled cancel --all --vhost shop");
     await_full(false);
+    server.says("max-stored-bytes no longer blocks publishers");
     publish(api, "shop/amq.direct", "", "again");
 }

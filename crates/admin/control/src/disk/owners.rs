@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api::answer::{DiskOwner, DiskOwnerKind};
+use broker::id::NamespaceId;
 use broker::shard_state::owner_sizes::{MessageOwner, OwnerWalk};
 use broker::topology::{Queue, QueueType, Topology};
 use declarations::activemq::names::SubscriptionQueue;
@@ -21,6 +22,18 @@ impl LoopQuery for MeasureOwners {
     fn answer(mut self, view: &mut LoopView<'_>) -> Self::Answer {
         let sizes = view.event_loop.engine.node().owner_sizes(&mut self.0);
         (sizes, self.0)
+    }
+}
+
+/// The delayed messages of each virtual host. Only a leader knows them, while some virtual host has a limit.
+pub(crate) struct MeasureDelayed;
+
+impl LoopQuery for MeasureDelayed {
+    type Answer = BTreeMap<NamespaceId, u64>;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        view.event_loop.engine.node().delayed_bytes()
     }
 }
 
@@ -43,10 +56,29 @@ pub(super) fn all(handle: &ControlHandle) -> Result<impl Iterator<Item = DiskOwn
             *totals.entry(owner).or_default() += bytes;
         }
     }
-    let mut totals = Vec::from_iter(totals);
-    totals.sort_by_key(|(_, bytes)| Reverse(*bytes));
-    let totals = totals.into_iter();
-    Ok(totals.filter_map(move |(owner, bytes)| named(&topology, owner, bytes)))
+    let mut found = Vec::new();
+    if let Some(rest) = totals.get_mut(&MessageOwner::Timers) {
+        for (id, bytes) in handle.ask(MeasureDelayed)? {
+            *rest = rest.saturating_sub(bytes);
+            found.push((MessageOwner::Timers, Some(id), bytes));
+        }
+    }
+    totals.retain(|owner, bytes| *owner != MessageOwner::Timers || *bytes > 0);
+    found.extend(
+        totals
+            .into_iter()
+            .map(|(owner, bytes)| (owner, None, bytes)),
+    );
+    found.sort_by_key(|(_, _, bytes)| Reverse(*bytes));
+    Ok(found
+        .into_iter()
+        .filter_map(move |(owner, namespace, bytes)| {
+            let mut row = named(&topology, owner, bytes)?;
+            if let Some(id) = namespace {
+                row.vhost = Some(topology.namespace_name(id).to_owned());
+            }
+            Some(row)
+        }))
 }
 
 /// `None` if the owner is newer than the topology.

@@ -143,6 +143,7 @@ pub enum FindingCode {
     DiskNearlyFull,
     PublishersSlowed,
     VhostFull,
+    BacklogBlocks,
     Suspended,
     PortTaken,
     FrontendPanic,

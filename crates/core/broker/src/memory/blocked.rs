@@ -3,7 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::id::SessionId;
+use crate::id::{AddressId, QueueId, SessionId};
+
+/// The backlog for which publishers are blocked.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum BlockCause {
+    /// The messages of a queue, and the keys that leave with them.
+    Queue(QueueId),
+    /// The window of de-duplication keys of a queue, which consumers do not shrink.
+    Keys(QueueId),
+    Partitions(AddressId),
+    Delayed,
+}
 
 /// Front ends treat them as during the memory alarm.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -11,6 +22,7 @@ pub struct BlockedPublishers {
     pub sessions: BTreeSet<SessionId>,
     /// By id. All their sessions are blocked.
     pub users: BTreeSet<Arc<str>>,
+    pub causes: BTreeSet<BlockCause>,
 }
 
 impl BlockedPublishers {

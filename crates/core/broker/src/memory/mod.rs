@@ -34,7 +34,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crate::id::{NamespaceId, SessionId};
-pub use blocked::BlockedPublishers;
+pub use blocked::{BlockCause, BlockedPublishers};
 use holder::HolderSums;
 pub use holder::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 pub use report::{ConnectionMemory, MemoryReport};

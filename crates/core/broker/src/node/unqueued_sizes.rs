@@ -262,6 +262,15 @@ fn subtract<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, bytes: u64) {
 }
 
 impl Node {
+    /// The size of each namespace's delayed messages, as far as they are counted.
+    pub fn delayed_bytes(&self) -> BTreeMap<NamespaceId, u64> {
+        let mut delayed = self.unqueued.bytes.clone();
+        for (namespace, bytes) in self.unqueued.prepared.values().flat_map(|it| &it.bytes) {
+            subtract(&mut delayed, *namespace, *bytes);
+        }
+        delayed
+    }
+
     /// Continues the count.
     pub(super) fn count_unqueued(
         &mut self,

@@ -262,6 +262,13 @@ impl ShardState {
         }
     }
 
+    /// The memory of the keys of a queue, unless they leave with their messages.
+    pub(crate) fn window_key_bytes(&self, queue: QueueId) -> u64 {
+        let spec = self.keys.specs.get(&queue);
+        let spec = spec.filter(|it| it.retention != KeyRetention::WhileQueued);
+        spec.map_or(0, |_| self.keys.memory_bytes(queue))
+    }
+
     /// Whether some queue recognises duplicates.
     pub fn has_key_windows(&self) -> bool {
         !self.keys.specs.is_empty()

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, Destination};
 use broker::id::{Durability, QueueId, SessionId};
+use broker::memory::BlockCause;
 use broker::record::{Envelope, Language};
 use broker::topology::{
     DeduplicationSpec, KeyRetention, KeyWindowSpec, QueueOptions, QueueSpec, TopologyChange,
@@ -62,6 +63,11 @@ fn is_blocked(test: &TestNode, session: SessionId) -> bool {
     blocked.contains(session, Some(holder.user()))
 }
 
+fn causes(test: &TestNode) -> Vec<BlockCause> {
+    let blocked = test.node.topology().blocked_publishers();
+    blocked.causes.iter().copied().collect()
+}
+
 /// Returns the number of messages. No time passes.
 fn send_until_blocked(test: &mut TestNode, by: SessionId, to: &[Destination]) -> usize {
     let batches = (1..1_000).find(|_| {
@@ -103,6 +109,7 @@ fn keys_block_their_publisher_and_no_other() {
     let met = &test.node.topology().limits_met().report()[0];
     assert_eq!(met.limit.name, "memory for waiting messages");
     assert_eq!(met.party.subject.as_deref(), Some("q"));
+    assert_eq!(causes(&test), [BlockCause::Queue(test.queue("q"))]);
     delete(&mut test, "q");
     assert!(test.node.topology().blocked_publishers().is_empty());
 }
@@ -141,6 +148,7 @@ fn a_window_blocks_only_while_it_would_grow() {
     let expiring = [keyed(&mut test, window(1 << 20, Some(60_000)))];
     let count = send_until_blocked(&mut test, ANN, &expiring);
     test.tick(50_000);
+    assert_eq!(causes(&test), [BlockCause::Keys(test.queue("q"))]);
     assert!(is_blocked(&test, ANN));
     test.tick(12_000);
     assert!(!is_blocked(&test, ANN));

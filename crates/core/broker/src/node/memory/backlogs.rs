@@ -22,7 +22,7 @@ use super::Node;
 use crate::command_batch::{Command, CommandBatch, Destination, MessageHead};
 use crate::id::{SessionId, ShardId};
 use crate::limits_met::Limit;
-use crate::memory::{BlockedPublishers, MemoryHolder, MemoryKind};
+use crate::memory::{BlockCause, BlockedPublishers, MemoryHolder, MemoryKind};
 use crate::streams::StreamCommand;
 use crate::topology::StoredObject;
 use crate::work::cost;
@@ -129,15 +129,36 @@ impl Node {
         let blocked = self.visible.blocked_publishers();
         let known_sessions = blocked.sessions.iter().copied();
         let known_users = blocked.users.iter().cloned();
-        let kept = BlockedPublishers {
+        let mut kept = BlockedPublishers {
             sessions: BTreeSet::from_iter(known_sessions.filter(|it| sessions.contains_key(it))),
             users: BTreeSet::from_iter(known_users.filter(|it| users.contains_key(it))),
+            causes: BTreeSet::new(),
         };
+        let added = kept.sessions.iter().map(|it| sessions[it]);
+        let added = added.chain(kept.users.iter().map(|it| users[it]));
+        kept.causes = added.filter_map(|it| self.cause_of(it.last)).collect();
         if kept != **blocked {
             *self.visible.blocked_publishers_mut() = kept;
         }
         let backlogs = &mut self.stored_memory.backlogs;
         (backlogs.sessions, backlogs.users) = (sessions, users);
+    }
+
+    fn cause_of(&self, backlog: Backlog) -> Option<BlockCause> {
+        Some(match backlog {
+            Backlog::Object(object @ StoredObject::Queue(id)) => {
+                let key_bytes = self.shards[id.shard()].state.window_key_bytes(id);
+                let charged = self.stored_memory.objects.get(&object);
+                if 2 * key_bytes > charged.map_or(0, |it| it.backlog_bytes) {
+                    BlockCause::Keys(id)
+                } else {
+                    BlockCause::Queue(id)
+                }
+            }
+            Backlog::Object(StoredObject::Address(id)) => BlockCause::Partitions(id),
+            Backlog::Object(StoredObject::Group(_) | StoredObject::Binding(_)) => return None,
+            Backlog::Timers => BlockCause::Delayed,
+        })
     }
 
     fn is_overfull(&self, backlog: Backlog) -> bool {
@@ -230,7 +251,9 @@ impl Node {
                 party = party.about(name);
             }
             self.visible.limits_met().note(BACKLOG, party);
+            let cause = self.cause_of(added.last);
             let blocked = self.visible.blocked_publishers_mut();
+            blocked.causes.extend(cause);
             blocked.sessions.insert(session);
             blocked.users.extend(user);
         }
@@ -246,6 +269,10 @@ fn reaches<K: Ord>(
 ) -> bool {
     let known = all.entry(key).or_insert(AddedEntries { count: 0, ..added });
     let before = known.count;
-    (known.count, known.last) = (before + added.count, added.last);
+    known.count += added.count;
+    // Messages that were on their way do not change the cause of a block.
+    if before < count_max {
+        known.last = added.last;
+    }
     before < count_max && known.count >= count_max
 }
