@@ -5,6 +5,8 @@ use api::fields;
 use api::rabbitmq::{RabbitMessage, RabbitProperties, RabbitPublished};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use broker::limits_met::Limit;
+use broker::memory::MemoryShortage;
 use control::amqp_session::{AmqpFailure, AmqpSession};
 use control::rabbitmq::{arguments, message};
 use serde_json::{Map, Value, json};
@@ -43,6 +45,7 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
     let headers = headers(properties)?;
     let properties = read_properties(properties, &headers)?;
     let mut session = AmqpSession::open(&request.local_user()).map_err(refused_message)?;
+    check_not_blocked(request)?;
     session.send(&Method::ConfirmSelect { nowait: true });
     let method = Method::BasicPublish {
         exchange,
@@ -73,6 +76,20 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
             "rejected Unable to publish message. Check queue limits.",
         )),
     }
+}
+
+/// These blocks can last, and a request would wait for its time-out without learning why.
+fn check_not_blocked(request: &ApiRequest) -> Result<(), ApiError> {
+    let (topology, user) = (&request.topology, request.user.identity.id());
+    if (request.scope()).is_some_and(|scope| topology.is_full(scope.namespace())) {
+        let reason = "the message is not stored: the virtual host has reached max-stored-bytes";
+        return Err(ApiError::unavailable(reason).at(Limit::STORED_BYTES));
+    }
+    if topology.blocked_publishers().users.contains(user) {
+        let reason = format!("the message is not stored: {MemoryShortage}");
+        return Err(ApiError::unavailable(reason).at(Limit::MEMORY));
+    }
+    Ok(())
 }
 
 fn payload(fields: &Map<String, Value>) -> Result<Vec<u8>, ApiError> {

@@ -250,6 +250,9 @@ fn delayed_messages_fill_a_virtual_host_also_after_a_restart_until_they_are_canc
         row(&json(dir, "disk")["owners"], "kind", "scheduled")["vhost"],
         "shop"
     );
+    let message = r#"{"routing_key":"q","properties":{},"payload":"","payload_encoding":"string"}"#;
+    let refused = call(api, GUEST, "POST", "/exchanges/shop/later/publish", message);
+    assert!(refused.status == 503 && refused.body.contains("max-stored-bytes"));
     drop(server);
     let (server, api) = start(dir);
     await_full(true);
