@@ -216,6 +216,12 @@ impl Dispatch {
         }
     }
 
+    /// Logs a fact of this shard that no command has caused. It is applied even if no further entry follows.
+    pub fn add_fact(&mut self, fact: Fact) {
+        self.pending_facts.facts.push(fact);
+        self.pending_facts.must_sync = true;
+    }
+
     pub fn has_facts(&self) -> bool {
         !self.pending_facts.facts.is_empty()
     }

@@ -537,6 +537,7 @@ impl Node {
                 | Fact::Bookmark(_)
                 | Fact::Trimmed { .. }
                 | Fact::Started { .. }
+                | Fact::KeysKept { .. }
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Prepared { .. }

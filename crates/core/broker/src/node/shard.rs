@@ -518,6 +518,7 @@ impl Shard {
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Recalled(_)
+                | Fact::KeysKept { .. }
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
                 | Fact::QueueBookmarks(_)

@@ -187,6 +187,7 @@ impl TimerProgress {
                 | Fact::Trimmed { .. }
                 | Fact::Started { .. }
                 | Fact::Recalled(_)
+                | Fact::KeysKept { .. }
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }

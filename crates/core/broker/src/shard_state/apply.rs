@@ -120,6 +120,7 @@ impl ShardState {
                 | Fact::Trimmed { .. }
                 | Fact::Started { .. }
                 | Fact::Recalled(_)
+                | Fact::KeysKept { .. }
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
@@ -309,6 +310,7 @@ impl ShardState {
                 self.decided.remove(transaction);
             }
             Fact::Recalled(mark) => self.recalls.insert(*mark),
+            Fact::KeysKept { queue, count } => self.keys.keep_newest(*queue, *count),
             Fact::Trimmed { partition, below } => {
                 let Some(state) = self.partitions.get_mut(partition) else {
                     return;

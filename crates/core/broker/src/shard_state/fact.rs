@@ -62,6 +62,11 @@ pub enum Fact {
     },
     /// The delayed messages with this mark are dropped when they are due.
     Recalled(RecallMark),
+    /// A queue keeps only this many de-duplication keys, the newest. From machine version 5 on.
+    KeysKept {
+        queue: QueueId,
+        count: u64,
+    },
     /// Retention removed all messages below this position.
     Trimmed {
         partition: PartitionId,
@@ -215,6 +220,7 @@ impl Fact {
             | Fact::Trimmed { .. }
             | Fact::Started { .. }
             | Fact::Recalled(_)
+            | Fact::KeysKept { .. }
             | Fact::Cursor { .. }
             | Fact::Lease { .. }
             | Fact::Producer { .. }

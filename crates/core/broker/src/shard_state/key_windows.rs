@@ -169,6 +169,15 @@ impl KeyWindows {
         forgotten
     }
 
+    pub fn keep_newest(&mut self, queue: QueueId, count: u64) {
+        if let Some(window) = self.windows.get_mut(&queue) {
+            while window.keys.len() as u64 > count {
+                window.remove_oldest();
+                self.count -= 1;
+            }
+        }
+    }
+
     /// Messages left a queue.
     pub fn settled(&mut self, queue: QueueId, range: Range<Position>) {
         if let Some(window) = self.windows.get_mut(&queue) {
@@ -267,6 +276,13 @@ impl ShardState {
         let spec = self.keys.specs.get(&queue);
         let spec = spec.filter(|it| it.retention != KeyRetention::WhileQueued);
         spec.map_or(0, |_| self.keys.memory_bytes(queue))
+    }
+
+    /// The number of keys of a queue, if the oldest will neither expire nor leave with its message.
+    pub(crate) fn lasting_key_count(&self, queue: QueueId) -> Option<u64> {
+        let keys = &self.keys.windows.get(&queue)?.keys;
+        let (_, oldest) = keys.first_key_value()?;
+        (oldest.expires.is_none() && oldest.position.is_none()).then_some(keys.len() as u64)
     }
 
     /// Whether some queue recognises duplicates.

@@ -274,6 +274,7 @@ impl ShardState {
                 | Fact::Trimmed { .. }
                 | Fact::Started { .. }
                 | Fact::Recalled(_)
+                | Fact::KeysKept { .. }
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Bookmark(_)

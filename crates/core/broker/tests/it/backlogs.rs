@@ -23,6 +23,10 @@ fn limited() -> TestNode {
 }
 
 fn keyed(test: &mut TestNode, retention: KeyRetention) -> Destination {
+    with_keys(test, queue("q"), retention)
+}
+
+fn with_keys(test: &mut TestNode, spec: QueueSpec, retention: KeyRetention) -> Destination {
     let property = "id".into();
     let options = QueueOptions {
         deduplication: Some(Arc::new(DeduplicationSpec {
@@ -31,10 +35,7 @@ fn keyed(test: &mut TestNode, retention: KeyRetention) -> Destination {
         })),
         ..QueueOptions::default()
     };
-    let spec = QueueSpec {
-        options,
-        ..queue("q")
-    };
+    let spec = QueueSpec { options, ..spec };
     Destination::Queue(test.fill_queue(ANN, spec, 0, ""))
 }
 
@@ -161,6 +162,36 @@ fn a_window_blocks_only_while_it_would_grow() {
     test.tick(2_000);
     send(&mut test, ANN, &full, 1_000);
     assert!(!is_blocked(&test, ANN));
+}
+
+#[test]
+fn a_window_that_never_expires_forgets_its_oldest_keys_to_end_a_block() {
+    for durability in [Durability::Durable, Durability::Volatile] {
+        let mut test = limited();
+        let _users = log_in(&test);
+        let spec = QueueSpec::new("q", durability);
+        let endless = [with_keys(&mut test, spec, window(1 << 20, None))];
+        let id = test.queue("q");
+        let is_stored = |test: &mut TestNode, body: &str| {
+            let ready = |test: &TestNode| test.node.queue_report(id).unwrap().status.ready;
+            let (before, envelope) = (ready(test), Envelope::new(Language(1), "", "q", test.now));
+            test.publish(BOB, None, &envelope, &endless, body);
+            test.run();
+            ready(test) > before
+        };
+        assert!(is_stored(&mut test, "m id=oldest"));
+        let count = send_until_blocked(&mut test, ANN, &endless) as u64;
+        assert!(is_stored(&mut test, "m id=newest"));
+        (0..9).for_each(|_| test.tick(1_000));
+        assert!(is_blocked(&test, ANN) && !is_stored(&mut test, "m id=oldest"));
+        (0..9).for_each(|_| test.tick(1_000));
+        assert!(!is_blocked(&test, ANN));
+        let met = &test.node.topology().limits_met().report()[0];
+        assert_eq!(met.limit.name, "memory for de-duplication keys");
+        assert!(met.times < count / 2, "{} of {count}", met.times);
+        assert!(is_stored(&mut test, "m id=oldest") && !is_stored(&mut test, "m id=newest"));
+        test.compare_with_replay();
+    }
 }
 
 #[test]

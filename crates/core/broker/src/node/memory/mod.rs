@@ -22,6 +22,7 @@
 //! a binding to the user of its queue, and addresses and groups to their namespace alone.
 
 mod backlogs;
+mod early_keys;
 mod survey;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ use crate::refusal::Refusal;
 use crate::retained::RetainedSet;
 use crate::topology::{ObjectSize, StoredObject, Topology, TopologyFact};
 use backlogs::Backlogs;
+use early_keys::BlockingWindows;
 use survey::MemorySurvey;
 
 /// One step begins or ends the charges of so many objects.
@@ -61,6 +63,7 @@ pub(super) struct StoredMemory {
     last_holder: Option<MemoryHolder>,
     pub survey: MemorySurvey,
     pub backlogs: Backlogs,
+    blocking_windows: BlockingWindows,
 }
 
 struct ObjectCharge {

@@ -257,6 +257,9 @@ impl Node {
         });
         self.shards[ShardId::VOLATILE].shrink_shared_messages();
         self.judge_backlogs(&nobody, timer_bytes);
+        if self.forget_blocking_keys(now) {
+            self.stored_memory.survey.next_step = now.plus(STEP_PAUSE_MS);
+        }
         // Memory can become free, and keys can expire, without a change in this node.
         self.stored_memory.survey.has_changes |= self.stored_memory.backlogs.has_overfull();
     }

@@ -48,6 +48,8 @@ const ANNOTATED: u8 = 62;
 const QUEUE_BOOKMARKS: u8 = 63;
 const RETAINED: u8 = 64;
 const QUEUE_HISTORY: u8 = 65;
+/// From machine version 5 on.
+const KEYS_KEPT: u8 = 66;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -126,6 +128,11 @@ impl Fact {
             Fact::Recalled(mark) => {
                 out.put_u8(RECALLED);
                 mark.encode(out);
+            }
+            Fact::KeysKept { queue, count } => {
+                out.put_u8(KEYS_KEPT);
+                out.put_number(queue.0);
+                out.put_number(*count);
             }
             Fact::Started { partition, at } => {
                 out.put_u8(STARTED);
@@ -275,6 +282,10 @@ impl Fact {
                 }
             }
             RECALLED => Fact::Recalled(RecallMark::decode(reader)?),
+            KEYS_KEPT => Fact::KeysKept {
+                queue: QueueId::decode(reader)?,
+                count: reader.number()?,
+            },
             STARTED => Fact::Started {
                 partition: partition(reader)?,
                 at: Position(reader.number()?),

@@ -103,6 +103,13 @@ fn facts_keep_their_bytes() {
             "3d020308",
         ),
         (
+            Fact::KeysKept {
+                queue: QueueId(2),
+                count: 8,
+            },
+            "420208",
+        ),
+        (
             Fact::Cursor {
                 group: ConsumerGroupId(1),
                 partition,
