@@ -260,4 +260,17 @@ fn delayed_messages_fill_a_virtual_host_also_after_a_restart_until_they_are_canc
     await_full(false);
     server.says("max-stored-bytes no longer blocks publishers");
     publish(api, "shop/amq.direct", "", "again");
+
+    publish(
+        api,
+        "shop/later",
+        r#""x-delay":86400000"#,
+        &"x".repeat(10_000),
+    );
+    await_full(true);
+    assert_eq!(
+        call(api, GUEST, "DELETE", "/exchanges/shop/later", "").status,
+        204
+    );
+    await_full(false);
 }

@@ -18,8 +18,9 @@ use super::timers::TimerStage;
 use crate::dispatch::missing_records;
 use crate::drops::DropReason;
 use crate::event::{CommandAnswer, DelayedPlace, Effects, Records};
-use crate::id::{Index, MessageRef, Millis, Position, SessionId, ShardId, Token};
+use crate::id::{AddressId, Index, MessageRef, Millis, Position, SessionId, ShardId, Token};
 use crate::index_entry::IndexEntry;
+use crate::limits_met::{Limit, LimitedParty};
 use crate::message_group::MessageGroupKey;
 use crate::record::{Envelope, Record};
 use crate::refusal::Refusal;
@@ -32,6 +33,8 @@ use crate::topology::Action;
 const SCANS_MAX: usize = 1024;
 /// The share of one user.
 const USER_SCANS_MAX: usize = SCANS_MAX / 4;
+/// The waiting scans for the messages of deleted addresses. Further messages stay until they are due.
+const ORPHAN_SCANS_MAX: usize = 16;
 /// One step looks at this many messages and buckets.
 const STEP_ENTRIES_MAX: usize = 2048;
 
@@ -52,6 +55,8 @@ struct DelayedRequest {
     action: DelayedAction,
     /// The object that had the name of a listing's receiver when it was asked for.
     receiver: Option<NamedTarget>,
+    /// Set if the node itself cancels the messages of a deleted address: the last log entry before that.
+    deleted_after: Option<Index>,
 }
 
 #[derive(Debug)]
@@ -197,8 +202,46 @@ impl Node {
             selection,
             action,
             receiver,
+            deleted_after: None,
         });
         Ok(())
+    }
+
+    /// Cancels the messages that an address holds, if they count toward a limit of stored bytes: no client could remove
+    /// them afterwards. Must be called before its deletion is applied.
+    pub(super) fn cancel_held_by(&mut self, address: AddressId) {
+        let Some(spec) = self.visible.address_by_id(address).map(|it| &it.spec) else {
+            return;
+        };
+        let namespace = self.visible.namespace_by_id(spec.namespace);
+        let is_limited = namespace.is_some_and(|it| it.spec.stored_bytes_max.is_some());
+        if !is_limited || spec.delay_property.is_none() || self.delayed_messages() == 0 {
+            return;
+        }
+        let waiting = &mut self.delayed_scans.waiting;
+        if waiting
+            .iter()
+            .filter(|it| it.deleted_after.is_some())
+            .count()
+            >= ORPHAN_SCANS_MAX
+        {
+            let limit = Limit::fixed("concurrent removals of delayed messages");
+            let party = LimitedParty::in_namespace(spec.namespace).about(&spec.name);
+            return self.visible.limits_met().note(limit, party);
+        }
+        waiting.push_back(DelayedRequest {
+            session: SessionId::default(),
+            token: Token(0),
+            selection: DelayedSelection {
+                namespace: Some(spec.namespace),
+                address: Some(Box::from(&*spec.name)),
+                ..DelayedSelection::default()
+            },
+            action: DelayedAction::Cancel,
+            receiver: None,
+            deleted_after: Some(self.shards[ShardId::LOG].state.applied()),
+        });
+        self.delayed_scans.needs_step = true;
     }
 
     fn receiver_of(
@@ -245,7 +288,9 @@ impl Node {
             }
             flow = self.scan_next(&mut scan, now, records, effects);
         }
-        if scan.is_finished {
+        if scan.is_finished && scan.request.deleted_after.is_some() {
+            self.delayed_scans.needs_step = !self.delayed_scans.waiting.is_empty();
+        } else if scan.is_finished {
             let DelayedRequest { session, token, .. } = scan.request;
             let messages = scan.messages;
             self.republisher
@@ -265,8 +310,8 @@ impl Node {
             _ => Some(log.upcoming()),
         };
         Some(Box::new(DelayedScan {
+            last: (request.deleted_after.or(last)).unwrap_or(log.state.applied()),
             request,
-            last: last.unwrap_or(log.state.applied()),
             place: None,
             is_finished: false,
             messages: 0,

@@ -488,6 +488,9 @@ impl Node {
             match fact {
                 Fact::Topology(change) => {
                     self.record_topology(change, now);
+                    if let TopologyFact::AddressRemoved { id, .. } = change {
+                        self.cancel_held_by(*id);
+                    }
                     self.visible.apply(change);
                     self.visible.work().charge(crate::work::cost::CHANGE);
                     self.unshared_facts += 1;
