@@ -34,7 +34,7 @@ pub fn import(document: &Value) -> Topology {
         node.limits,
     );
     let restored = restored.expect("what is accepted survives a restart");
-    let exported = |topology: &Topology| serde_json::json!(export::all(topology, ""));
+    let exported = |topology: &Topology| export::whole(topology, None);
     assert_eq!(exported(&restored), exported(&topology.durable()));
     topology
 }

@@ -2,7 +2,7 @@
 
 use api::json::to_json;
 use gateway::frontend::Protocol;
-use serde_json::{Value, json};
+use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
 use server::setup::users::TakePasswordRule;
 
@@ -11,9 +11,10 @@ use super::lists::scope;
 use super::page::EmitRow;
 use super::queries::{CountBrokerGroups, FindNamespace};
 use crate::error::ControlError;
+use crate::rabbitmq::definitions::export::Export;
 use crate::rabbitmq::definitions::import::Definitions;
+use crate::rabbitmq::definitions::preview;
 use crate::rabbitmq::definitions::rocketmq::RocketmqPlace;
-use crate::rabbitmq::definitions::{export, preview};
 
 /// Emits the objects as `{CATEGORY: OBJECT}`, because a document can be larger than a line. Returns
 /// the document without them. `version` is the one of RabbitMQ that clients see.
@@ -24,22 +25,18 @@ pub(super) fn export(
     emit: EmitRow<'_>,
 ) -> Result<Value, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let document = match vhost {
-        None => export::all(&topology, version),
-        Some(vhost) => {
-            let namespace = scope(&topology, vhost)?.namespace();
-            let namespace = topology.namespace_by_id(namespace);
-            export::of_vhost(&topology, namespace.expect("found by name"), version)
-        }
+    let only = match vhost {
+        None => None,
+        Some(vhost) => topology.namespace_by_id(scope(&topology, vhost)?.namespace()),
     };
-    let mut document = to_json(&document);
-    for (category, objects) in document.as_object_mut().into_iter().flatten() {
-        let objects = objects.as_array_mut().map(std::mem::take);
-        for object in objects.into_iter().flatten() {
-            emit(json!({ category: object }));
+    let mut document = Map::new();
+    for (category, value, objects) in Export::new(&topology, only, version).fields() {
+        for object in objects {
+            emit(Value::Object(Map::from_iter([(category.clone(), object)])));
         }
+        document.insert(category, value);
     }
-    Ok(document)
+    Ok(Value::Object(document))
 }
 
 /// Emits what an import would change, and the objects that would not be as defined.

@@ -64,7 +64,7 @@ pub mod messages;
 pub mod mqtt;
 pub mod object_change;
 pub mod operations;
-pub(crate) mod page;
+pub mod page;
 pub(crate) mod parameters;
 mod policies;
 mod policy_overlaps;

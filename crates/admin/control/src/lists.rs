@@ -106,14 +106,18 @@ fn queues(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError>
     let queues: Vec<_> = queues
         .filter(|queue| page.matches(&[&queue.spec.name]))
         .collect();
-    page.emit_slices(&queues, |slice| {
-        let ids = slice.iter().map(|queue| queue.id).collect();
-        let reports = handle.ask(ReportQueues(ids))?;
-        let rows = slice.iter().zip(reports);
-        Ok(rows
-            .map(|(queue, report)| Some(rows::queue(queue, report?)))
-            .collect())
-    })
+    page.emit_weighed(
+        &queues,
+        |it| it.spec.arguments.len(),
+        |slice| {
+            let ids = slice.iter().map(|queue| queue.id).collect();
+            let reports = handle.ask(ReportQueues(ids))?;
+            let rows = slice.iter().zip(reports);
+            Ok(rows
+                .map(|(queue, report)| Some(rows::queue(queue, report?)))
+                .collect())
+        },
+    )
 }
 
 /// Addresses without partitions.
@@ -124,14 +128,18 @@ fn exchanges(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlErr
         .addresses()
         .filter(|address| is_exchange(address) && page.matches(&[&address.spec.name]));
     let addresses: Vec<_> = addresses.collect();
-    page.emit_slices(&addresses, |slice| {
-        let ids = slice.iter().map(|address| address.id).collect();
-        let counters = handle.ask(CountAddresses(ids))?;
-        let rows = slice.iter().zip(counters);
-        Ok(rows
-            .map(|(address, c)| rows::exchange(&topology, address, &c))
-            .collect())
-    })
+    page.emit_weighed(
+        &addresses,
+        |it| it.spec.arguments.len(),
+        |slice| {
+            let ids = slice.iter().map(|address| address.id).collect();
+            let counters = handle.ask(CountAddresses(ids))?;
+            let rows = slice.iter().zip(counters);
+            Ok(rows
+                .map(|(address, c)| rows::exchange(&topology, address, &c))
+                .collect())
+        },
+    )
 }
 
 fn bindings(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {

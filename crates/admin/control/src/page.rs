@@ -9,6 +9,34 @@ use serde_json::Value;
 use super::queries::SLICE_MAX;
 use crate::error::ControlError;
 
+/// The rows of one slice have about this many bytes of arguments. As JSON values, they need up to 100 times as much.
+const SLICE_BYTES_MAX: usize = 32 << 10;
+/// Only the beginning of a text is kept to sort by.
+const SORTED_BYTES_MAX: usize = 255;
+
+/// Divides indexes into the slices whose rows are made together. `bytes` has the size of an object's arguments.
+pub fn slices<'a>(
+    mut indexes: &'a [usize],
+    bytes: &'a dyn Fn(usize) -> usize,
+) -> impl Iterator<Item = &'a [usize]> {
+    std::iter::from_fn(move || {
+        let (mut count, mut sum) = (0, 0);
+        while count < indexes.len().min(SLICE_MAX) && sum < SLICE_BYTES_MAX {
+            sum += bytes(indexes[count]);
+            count += 1;
+        }
+        let slice;
+        (slice, indexes) = indexes.split_at(count);
+        (count > 0).then_some(slice)
+    })
+}
+
+/// The part of a text by which its row is sorted.
+pub fn sorted_part(text: &str) -> String {
+    let end = (SORTED_BYTES_MAX..text.len()).find(|at| text.is_char_boundary(*at));
+    text[..end.unwrap_or(text.len())].to_owned()
+}
+
 /// Receives the rows.
 pub(crate) type EmitRow<'a> = &'a mut dyn FnMut(Value);
 
@@ -36,9 +64,12 @@ impl Page<'_> {
         objects: &'t [T],
         row: impl Fn(&'t T) -> Row,
     ) -> Result<usize, ControlError> {
-        self.emit_slices(objects, |slice| {
-            Ok(slice.iter().copied().map(&row).collect())
-        })
+        // No query is spared by making several rows together.
+        self.emit_weighed(
+            objects,
+            |_| SLICE_BYTES_MAX,
+            |slice| Ok(slice.iter().copied().map(&row).collect()),
+        )
     }
 
     /// Emits the page of a list whose rows need a query. `rows` makes the rows of a slice, in order;
@@ -46,12 +77,27 @@ impl Page<'_> {
     pub fn emit_slices<'t, T, Row: Serialize>(
         self,
         objects: &'t [T],
+        rows: impl FnMut(&[&'t T]) -> Result<Vec<Row>, ControlError>,
+    ) -> Result<usize, ControlError> {
+        self.emit_weighed(objects, |_| 0, rows)
+    }
+
+    /// Like [`Page::emit_slices`], for objects with arguments. `bytes` has their size.
+    pub fn emit_weighed<'t, T, Row: Serialize>(
+        self,
+        objects: &'t [T],
+        bytes: fn(&T) -> usize,
         mut rows: impl FnMut(&[&'t T]) -> Result<Vec<Row>, ControlError>,
     ) -> Result<usize, ControlError> {
-        emit_indexed(self, objects.len(), &mut |indexes| {
-            let slice: Vec<&T> = indexes.iter().map(|index| &objects[*index]).collect();
-            Ok(rows(&slice)?.iter().map(to_json).collect())
-        })
+        emit_indexed(
+            self,
+            objects.len(),
+            &|at| bytes(&objects[at]),
+            &mut |indexes| {
+                let slice: Vec<&T> = indexes.iter().map(|index| &objects[*index]).collect();
+                Ok(rows(&slice)?.iter().map(to_json).collect())
+            },
+        )
     }
 }
 
@@ -62,6 +108,7 @@ type IndexedRows<'a> = &'a mut dyn FnMut(&[usize]) -> Result<Vec<Value>, Control
 fn emit_indexed(
     page: Page<'_>,
     total: usize,
+    bytes: &dyn Fn(usize) -> usize,
     rows: IndexedRows<'_>,
 ) -> Result<usize, ControlError> {
     let Page { request, emit } = page;
@@ -72,7 +119,7 @@ fn emit_indexed(
             None => (sort.as_str(), false),
         };
         let mut keys = Vec::with_capacity(total);
-        for slice in order.chunks(SLICE_MAX) {
+        for slice in slices(&order, bytes) {
             for row in rows(slice)? {
                 keys.push(SortKey::of(&row, field)?);
             }
@@ -82,7 +129,7 @@ fn emit_indexed(
     let from = request.offset.min(order.len());
     let limit = request.limit.unwrap_or(usize::MAX);
     let page = &order[from..order.len().min(from.saturating_add(limit))];
-    for slice in page.chunks(SLICE_MAX) {
+    for slice in slices(page, bytes) {
         let rows = rows(slice)?.into_iter();
         rows.filter(|row| !row.is_null()).for_each(&mut *emit);
     }
@@ -116,9 +163,9 @@ impl SortKey {
             Some(Value::Null) => Ok(SortKey::Unknown),
             Some(Value::Bool(is_set)) => Ok(SortKey::Number(u64::from(*is_set))),
             Some(Value::Number(number)) => Ok(SortKey::Number(number.as_u64().unwrap_or(0))),
-            Some(Value::String(text)) => Ok(SortKey::Text(text.clone())),
+            Some(Value::String(text)) => Ok(SortKey::Text(sorted_part(text))),
             Some(list @ (Value::Array(_) | Value::Object(_))) => {
-                Ok(SortKey::Text(list.to_string()))
+                Ok(SortKey::Text(sorted_part(&list.to_string())))
             }
             None => {
                 let known: Vec<&str> = fields.keys().map(String::as_str).collect();
@@ -172,6 +219,15 @@ mod tests {
         assert_eq!(found, [1998, 1999]);
         assert_eq!(page(&request(None, 5000, Some(1))).1, [0; 0]);
         assert_eq!(page(&request(None, 0, None)).1.len(), 1999);
+    }
+
+    #[test]
+    fn large_arguments_end_a_slice() {
+        let indexes = Vec::from_iter(0..600);
+        let bytes = |at| if at == 2 || at == 3 { 120_000 } else { 10 };
+        let lengths = Vec::from_iter(slices(&indexes, &bytes).map(<[usize]>::len));
+        assert_eq!(lengths, [3, 1, SLICE_MAX, 84]);
+        assert_eq!(sorted_part(&"é".repeat(1000)).len(), 256);
     }
 
     #[test]

@@ -206,11 +206,16 @@ impl ControlState {
         }
     }
 
-    /// The lines that answer a request in JSON.
-    pub fn answer_text(&self, request: &[u8], errors: ErrorDetail) -> Vec<u8> {
-        let mut out = AnswerWriter::new(Vec::new(), errors);
+    /// Writes the lines that answer a request in JSON.
+    pub fn answer_to(
+        &self,
+        request: &[u8],
+        errors: ErrorDetail,
+        out: impl Write,
+    ) -> io::Result<()> {
+        let mut out = AnswerWriter::new(out, errors);
         self.answer_line(request, &mut out);
-        out.out
+        out.flush()
     }
 
     fn answer_line(&self, line: &[u8], out: &mut AnswerWriter<impl Write>) {

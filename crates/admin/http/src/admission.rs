@@ -231,6 +231,7 @@ pub(super) fn admit(
         head,
         body: Bytes::new(),
         warnings: RequestWarnings::default(),
+        early: Default::default(),
     })
 }
 

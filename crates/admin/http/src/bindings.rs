@@ -1,10 +1,9 @@
 //! Bindings. One is named by its ends and its properties key, which stands for routing key and
 //! arguments.
 
-use api::fields;
 use api::rabbitmq::RabbitBinding;
 use api::schema::RowList;
-use broker::topology::{BindingTarget, BindingTargetName, Topology, TopologyScope};
+use broker::topology::{Binding, BindingTarget, BindingTargetName, Queue, TopologyScope};
 use control::object_change::ObjectChange;
 use control::rabbitmq::{binding_key, objects, without_effect};
 use control::rows::ends;
@@ -16,56 +15,117 @@ use super::list;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
-const ORDER: [&str; 5] =
-    fields!(RabbitBinding: vhost, source, destination, routing_key, properties_key);
+/// A binding whose row is not made yet.
+struct ListedBinding<'t> {
+    /// The virtual host, the source, the destination and the routing key: the order of a list.
+    names: [&'t str; 4],
+    origin: BindingOrigin<'t>,
+}
 
-fn reply(request: &ApiRequest, mut rows: Vec<RabbitBinding>) -> ApiResult<RowList<RabbitBinding>> {
-    rows.iter_mut().for_each(|row| row.typed_arguments = None);
-    list::reply_rows_by(request, rows, &ORDER)
+enum BindingOrigin<'t> {
+    /// Every queue is bound to the default exchange.
+    Default(&'t Queue),
+    Declared(&'t Binding),
+}
+
+impl<'t> ListedBinding<'t> {
+    fn of_queue(
+        request: &'t ApiRequest,
+        scope: TopologyScope<'_>,
+        queue: &'t Queue,
+    ) -> ListedBinding<'t> {
+        let name = &*queue.spec.name;
+        ListedBinding {
+            names: [request.vhost_name(scope), "", name, name],
+            origin: BindingOrigin::Default(queue),
+        }
+    }
+
+    fn declared(
+        request: &'t ApiRequest,
+        scope: TopologyScope<'_>,
+        binding: &'t Binding,
+    ) -> ListedBinding<'t> {
+        let (source, _, destination) = ends(&request.topology, binding);
+        ListedBinding {
+            names: [
+                request.vhost_name(scope),
+                source,
+                destination,
+                &binding.spec.key,
+            ],
+            origin: BindingOrigin::Declared(binding),
+        }
+    }
+
+    fn properties_key(&self) -> String {
+        let arguments: &[u8] = match self.origin {
+            BindingOrigin::Default(_) => &[],
+            BindingOrigin::Declared(binding) => &binding.spec.arguments,
+        };
+        binding_key::properties_key(self.names[3], arguments)
+    }
+
+    fn row(&self) -> RabbitBinding {
+        let [vhost, source, destination, _] = self.names;
+        let row = match self.origin {
+            BindingOrigin::Default(queue) => objects::default_binding(queue, vhost),
+            BindingOrigin::Declared(binding) => {
+                objects::binding(binding, (source, "", destination), vhost)
+            }
+        };
+        RabbitBinding {
+            typed_arguments: None,
+            ..row
+        }
+    }
+}
+
+fn reply(
+    request: &ApiRequest,
+    mut found: Vec<ListedBinding<'_>>,
+) -> ApiResult<RowList<RabbitBinding>> {
+    found.sort_by_key(|it| it.names);
+    for equal in found.chunk_by_mut(|one, next| one.names == next.names) {
+        equal.sort_by_cached_key(ListedBinding::properties_key);
+    }
+    list::reply_each(request, &found, ListedBinding::row, &[])
 }
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>> {
-    let scopes = request.scopes()?.into_iter();
-    let rows = scopes.flat_map(|scope| rows(&request.topology, scope, request.vhost_name(scope)));
-    reply(request, rows.collect())
-}
-
-/// The bindings of a virtual host, with those of all queues to the default exchange.
-fn rows<'t>(
-    topology: &'t Topology,
-    scope: TopologyScope<'t>,
-    vhost: &'t str,
-) -> impl Iterator<Item = RabbitBinding> + 't {
-    let default = scope
-        .queues()
-        .map(|queue| objects::default_binding(queue, vhost));
-    let declared = scope.bindings();
-    let declared =
-        declared.map(move |binding| objects::binding(binding, ends(topology, binding), vhost));
-    default.chain(declared)
+    let mut found = Vec::new();
+    for scope in request.scopes()? {
+        found.extend(
+            scope
+                .queues()
+                .map(|it| ListedBinding::of_queue(request, scope, it)),
+        );
+        found.extend(
+            scope
+                .bindings()
+                .map(|it| ListedBinding::declared(request, scope, it)),
+        );
+    }
+    reply(request, found)
 }
 
 /// An exchange that does not exist has no bindings.
 pub(super) fn from_exchange(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>> {
     let scope = request.scope().ok_or_else(ApiError::no_object)?;
-    let (name, vhost) = (request.exchange("exchange"), request.vhost_name(scope));
-    let rows: Vec<_> = match (name, scope.address(name)) {
-        ("", _) => {
-            let queues = scope.queues();
-            queues
-                .map(|queue| objects::default_binding(queue, vhost))
-                .collect()
-        }
+    let name = request.exchange("exchange");
+    let found = match (name, scope.address(name)) {
+        ("", _) => Vec::from_iter(
+            scope
+                .queues()
+                .map(|it| ListedBinding::of_queue(request, scope, it)),
+        ),
         (_, Some(exchange)) => {
-            let topology = &request.topology;
-            let bindings = topology.bindings_from(exchange);
-            bindings
-                .map(|binding| objects::binding(binding, self::ends(topology, binding), vhost))
-                .collect()
+            let bindings = request.topology.bindings_from(exchange);
+            Vec::from_iter(bindings.map(|it| ListedBinding::declared(request, scope, it)))
         }
         (_, None) => Vec::new(),
     };
-    reply(request, rows)
+    reply(request, found)
 }
 
 pub(super) fn to_exchange(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>> {
@@ -86,26 +146,27 @@ fn reply_to(
     is_wanted: impl Fn(&str) -> bool,
 ) -> ApiResult<RowList<RabbitBinding>> {
     let scope = request.scope().ok_or_else(ApiError::no_object)?;
-    let vhost = request.vhost_name(scope);
-    let mut rows = Vec::new();
+    let queue = scope
+        .queue(destination)
+        .filter(|_| kind == DestinationKind::Queue);
     let target = match kind {
-        DestinationKind::Queue => scope.queue(destination).map(|queue| {
-            rows.extend(is_wanted("").then(|| objects::default_binding(queue, vhost)));
-            BindingTarget::Queue(queue.id)
-        }),
+        DestinationKind::Queue => queue.map(|queue| BindingTarget::Queue(queue.id)),
         DestinationKind::Exchange => {
             let exchange = scope.address(destination);
             exchange.map(|exchange| BindingTarget::Address(exchange.id))
         }
     };
     let bindings = target.map(|target| request.topology.bindings_to(target));
-    for binding in bindings.iter().flatten() {
-        let ends = self::ends(&request.topology, binding);
-        if is_wanted(ends.0) {
-            rows.push(objects::binding(binding, ends, vhost));
-        }
-    }
-    reply(request, rows)
+    let default = queue.map(|it| ListedBinding::of_queue(request, scope, it));
+    let declared = bindings
+        .iter()
+        .flatten()
+        .map(|it| ListedBinding::declared(request, scope, it));
+    let found = default
+        .into_iter()
+        .chain(declared)
+        .filter(|it| is_wanted(it.names[1]));
+    reply(request, found.collect())
 }
 
 /// The part of the path that tells queues from exchanges.

@@ -112,7 +112,7 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitConnection>>
                 .any(|name| name.to_lowercase().contains(&wanted))
         });
     }
-    list::reply_rows(request, found.iter().map(|one| row(request, one)).collect())
+    list::reply_each(request, &found, |one| row(request, one), &list::NAMES)
 }
 
 /// `None` if there is no connection with this name, or the user may not see it.
@@ -181,29 +181,35 @@ pub(super) fn close_of_user(request: &ApiRequest) -> ApiResult {
     close_all(request, &of_user(request)?)
 }
 
-fn channel_rows(request: &ApiRequest, connections: &[ConnectionDetails]) -> Vec<RabbitChannel> {
-    let channels = connections.iter().flat_map(|one| {
-        one.report
-            .channels
-            .iter()
-            .map(move |channel| (one, channel))
-    });
-    let rows = channels.map(|(connection, channel)| {
-        let node = &request.node;
-        let mut row = clients::channel(connection, channel, &request.topology, node.identity());
-        (row.pid, row.connection) = (None, None);
-        node.statistics.add_channel_rates(connection, &mut row);
-        row
-    });
-    rows.collect()
+fn channel_row(request: &ApiRequest, connection: &ConnectionDetails, at: usize) -> RabbitChannel {
+    let (node, channel) = (&request.node, &connection.report.channels[at]);
+    let mut row = clients::channel(connection, channel, &request.topology, node.identity());
+    (row.pid, row.connection) = (None, None);
+    node.statistics.add_channel_rates(connection, &mut row);
+    row
+}
+
+fn reply_channels(
+    request: &ApiRequest,
+    connections: &[ConnectionDetails],
+) -> ApiResult<RowList<RabbitChannel>> {
+    let channels = (connections.iter())
+        .flat_map(|one| (0..one.report.channels.len()).map(move |at| (one, at)));
+    let channels = Vec::from_iter(channels);
+    list::reply_each(
+        request,
+        &channels,
+        |(one, at)| channel_row(request, one, *at),
+        &list::NAMES,
+    )
 }
 
 pub(super) fn channels(request: &ApiRequest) -> ApiResult<RowList<RabbitChannel>> {
-    list::reply_rows(request, channel_rows(request, &visible(request)?))
+    reply_channels(request, &visible(request)?)
 }
 
 pub(super) fn channels_of(request: &ApiRequest) -> ApiResult<RowList<RabbitChannel>> {
-    list::reply_rows(request, channel_rows(request, &[find(request)?]))
+    reply_channels(request, &[find(request)?])
 }
 
 /// RabbitMQ has sessions of AMQP 1.0 only.
@@ -224,8 +230,9 @@ pub(super) fn channel(request: &ApiRequest) -> ApiResult<RabbitChannelDetails> {
     // Its number follows the name of the connection.
     let (connection, _) = name.rsplit_once(" (").ok_or_else(ApiError::no_object)?;
     let connection = find_named(request, connection)?.ok_or_else(ApiError::no_object)?;
-    let rows = channel_rows(request, std::slice::from_ref(&connection));
-    let row = rows.into_iter().find(|row| row.name == name);
+    let mut rows =
+        (0..connection.report.channels.len()).map(|at| channel_row(request, &connection, at));
+    let row = rows.find(|row| row.name == name);
     let row = row.ok_or_else(ApiError::no_object)?;
     let mut consumers = consumer_rows_of(request, &connection)?;
     consumers.retain(|consumer| consumer.channel_details.name == name);
@@ -239,9 +246,73 @@ pub(super) fn channel(request: &ApiRequest) -> ApiResult<RabbitChannelDetails> {
     list::reply_one(request, details)
 }
 
-/// All consumers of the queues that the user may see.
-fn consumer_rows(request: &ApiRequest) -> Result<Vec<RabbitConsumer>, ApiError> {
+fn consumer_rows_of(
+    request: &ApiRequest,
+    connection: &ConnectionDetails,
+) -> Result<Vec<RabbitConsumer>, ApiError> {
+    let consumers = lists::consumers_of_session(&request.handle, connection.session)?;
+    let found = with_queues(request, consumers.iter().map(|one| (connection, one)))?;
+    Ok(found.iter().map(|it| consumer_row(request, it)).collect())
+}
+
+type ListedConsumer<'c> = (&'c ConnectionDetails, &'c ConsumerReport, &'c Queue);
+
+fn consumer_row(
+    request: &ApiRequest,
+    &(connection, consumer, queue): &ListedConsumer<'_>,
+) -> RabbitConsumer {
+    clients::consumer(
+        connection,
+        consumer,
+        queue,
+        &request.topology,
+        request.node.identity(),
+    )
+}
+
+/// A consumer that reads several queues has a row for each that the user may see.
+fn with_queues<'c>(
+    request: &'c ApiRequest,
+    consumers: impl Iterator<Item = (&'c ConnectionDetails, &'c ConsumerReport)>,
+) -> Result<Vec<ListedConsumer<'c>>, ApiError> {
+    let scopes = request.scopes()?;
+    let mut found = Vec::new();
+    for (connection, consumer) in consumers {
+        let queues = consumer.queues.iter();
+        for queue in queues.filter_map(|id| request.topology.queue_by_id(*id)) {
+            let mut scopes = scopes.iter();
+            if scopes.any(|scope| scope.namespace() == queue.spec.namespace) {
+                found.push((connection, consumer, &**queue));
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn reply_consumers<'c>(
+    request: &'c ApiRequest,
+    consumers: impl Iterator<Item = (&'c ConnectionDetails, &'c ConsumerReport)>,
+) -> ApiResult<RowList<RabbitConsumer>> {
+    let found = with_queues(request, consumers)?;
+    let row = |it| RabbitConsumer {
+        channel_pid: None,
+        typed_arguments: None,
+        ..consumer_row(request, it)
+    };
+    list::reply_each(request, &found, row, &list::NAMES)
+}
+
+/// Those of the queues that the user may see. With the parameter `connection`, only those of the connection with this
+/// name.
+pub(super) fn consumers(request: &ApiRequest) -> ApiResult<RowList<RabbitConsumer>> {
     let handle = &request.handle;
+    if let Some(name) = request.query("connection") {
+        let Some(connection) = find_named(request, name)? else {
+            return list::reply_rows(request, Vec::new());
+        };
+        let consumers = lists::consumers_of_session(handle, connection.session)?;
+        return reply_consumers(request, consumers.iter().map(|one| (&connection, one)));
+    }
     let all = ListRequest::all(ListedObjects::Connections);
     let connections = connections(handle, &all, &request.topology)?;
     let by_session: BTreeMap<_, _> = connections.iter().map(|one| (one.session, one)).collect();
@@ -250,53 +321,7 @@ fn consumer_rows(request: &ApiRequest) -> Result<Vec<RabbitConsumer>, ApiError> 
         let connection = by_session.get(session)?;
         Some((*connection, consumer))
     });
-    rows_of_consumers(request, attached)
-}
-
-fn consumer_rows_of(
-    request: &ApiRequest,
-    connection: &ConnectionDetails,
-) -> Result<Vec<RabbitConsumer>, ApiError> {
-    let handle = &request.handle;
-    let consumers = lists::consumers_of_session(handle, connection.session)?;
-    rows_of_consumers(request, consumers.iter().map(|one| (connection, one)))
-}
-
-/// A consumer that reads several queues has a row for each that the user may see.
-fn rows_of_consumers<'c>(
-    request: &ApiRequest,
-    consumers: impl Iterator<Item = (&'c ConnectionDetails, &'c ConsumerReport)>,
-) -> Result<Vec<RabbitConsumer>, ApiError> {
-    let (topology, node) = (&request.topology, request.node.identity());
-    let scopes = request.scopes()?;
-    let mut rows = Vec::new();
-    for (connection, consumer) in consumers {
-        let queues = consumer.queues.iter();
-        for queue in queues.filter_map(|id| topology.queue_by_id(*id)) {
-            let mut scopes = scopes.iter();
-            if scopes.any(|scope| scope.namespace() == queue.spec.namespace) {
-                rows.push(clients::consumer(
-                    connection, consumer, queue, topology, node,
-                ));
-            }
-        }
-    }
-    Ok(rows)
-}
-
-/// With the parameter `connection`, only those of the connection with this name.
-pub(super) fn consumers(request: &ApiRequest) -> ApiResult<RowList<RabbitConsumer>> {
-    let mut rows = match request.query("connection") {
-        Some(name) => match find_named(request, name)? {
-            Some(connection) => consumer_rows_of(request, &connection)?,
-            None => Vec::new(),
-        },
-        None => consumer_rows(request)?,
-    };
-    for row in &mut rows {
-        (row.channel_pid, row.typed_arguments) = (None, None);
-    }
-    list::reply_rows(request, rows)
+    reply_consumers(request, attached)
 }
 
 pub(super) fn consumers_of(

@@ -7,9 +7,10 @@ use api::definitions::{
 };
 use api::question::TypedAnswer;
 use api::rabbitmq::RabbitDefinitions;
-use control::rabbitmq::definitions::export;
+use control::rabbitmq::definitions::export::Export;
 use serde_json::Value;
 
+use super::answer_writer::AnswerWriter;
 use super::body;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
@@ -19,19 +20,35 @@ const PREVIEWED_MAX: usize = 1000;
 
 pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
     let version = &request.node.control.rabbitmq_version;
-    let document = match request.head.path("vhost") {
-        None => export::all(&request.topology, version),
-        Some(vhost) => {
-            let namespace = request.topology.namespace(vhost);
-            let namespace = namespace.ok_or_else(|| ApiError::bad_request("vhost_not_found"))?;
-            export::of_vhost(&request.topology, namespace, version)
-        }
+    let find = |vhost| {
+        (request.topology.namespace(vhost)).ok_or_else(|| ApiError::bad_request("vhost_not_found"))
     };
-    let reply = ApiReply::json(&document);
-    Ok(match request.query("download") {
-        Some(name) => reply.download(name),
-        None => reply,
-    })
+    let only = request.head.path("vhost").map(find).transpose()?;
+    let head = match request.query("download") {
+        Some(name) => ApiReply::json_head().download(name),
+        None => ApiReply::json_head(),
+    };
+    let mut text = AnswerWriter::new(request, head);
+    let fields = Export::new(&request.topology, only, version).fields();
+    for (at, (name, value, objects)) in fields.enumerate() {
+        text.put(if at == 0 { b"{" } else { b"," })?;
+        text.put_json(&name.into())?;
+        text.put(b":")?;
+        if !value.is_array() {
+            text.put_json(&value)?;
+            continue;
+        }
+        text.put(b"[")?;
+        for (at, object) in objects.enumerate() {
+            if at > 0 {
+                text.put(b",")?;
+            }
+            text.put_json(&object)?;
+        }
+        text.put(b"]")?;
+    }
+    text.put(b"}")?;
+    text.finish()
 }
 
 /// Everything that can be imported is. Refused objects make the request fail; for those that exist

@@ -45,7 +45,7 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitExchange>> {
         },
         sort_rows: Some(without_samples),
     };
-    list::reply(request, listed)
+    list::reply_weighed(request, listed, |(_, it)| it.spec.arguments.len())
 }
 
 pub(super) fn rows(

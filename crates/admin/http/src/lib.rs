@@ -27,7 +27,7 @@
 //!   threads.
 //! - A body is read only for a user who may make the request, and few are read at the same time.
 //!
-//! Caveat: a list is built in memory before it is sent.
+//! Caveat: an answer is built in memory before it is sent. Only a long one that does not fit there is streamed.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -35,6 +35,7 @@
 mod activemq;
 mod administration;
 mod admission;
+mod answer_writer;
 mod bindings;
 mod body;
 mod bridges;

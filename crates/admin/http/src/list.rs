@@ -3,8 +3,11 @@
 //!
 //! The rows of many objects are expensive, so only those of the page are made, unless the list is
 //! sorted by a field that only rows have. Then the other rows are reduced to their sort keys.
+//! Rows are made a few at a time, and go to an [`AnswerWriter`].
 
-use std::cmp::Ordering;
+mod sort_keys;
+
+use std::borrow::Borrow;
 
 use api::json::to_json;
 use api::rabbitmq::{RabbitPage, RabbitQueue};
@@ -13,13 +16,15 @@ use api::{field, fields};
 use broker::limits_met::Limit;
 use broker::topology::{ListMatcher, NamePattern};
 use control::mqtt::PageOfMqtt;
-use control::queries::SLICE_MAX;
+use control::page::slices;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::answer_writer::AnswerWriter;
 use super::columns::Columns;
-use super::reply::{ApiError, ApiReply, ApiResult, encode};
+use super::reply::{ApiError, ApiReply, ApiResult, EncodedRows, encode};
 use super::request::ApiRequest;
+use sort_keys::ChargedKeys;
 
 const PAGE_SIZE: usize = 100;
 const PAGE_SIZE_MAX: usize = 500;
@@ -27,7 +32,7 @@ const PAGE_SIZE_MAX: usize = 500;
 const PATTERN_BYTES_MAX: usize = 1024;
 
 /// The fields by which all lists are sorted after the requested one.
-const NAMES: [&str; 2] = fields!(RabbitQueue: vhost, name);
+pub(super) const NAMES: [&str; 2] = fields!(RabbitQueue: vhost, name);
 /// The field by which all lists are filtered.
 const NAME: &str = field!(RabbitQueue, name);
 
@@ -36,7 +41,7 @@ pub(super) struct Listed<'a, T, Row> {
     pub objects: Vec<T>,
     /// The virtual host and the name of an object.
     pub names: fn(&T) -> [&str; 2],
-    /// Makes the rows of at most [`SLICE_MAX`] objects; `None` for one that no longer exists.
+    /// Makes the rows of one of the [`slices`]; `None` for one that no longer exists.
     pub rows: MakeRows<'a, T, Option<Row>>,
     /// Makes smaller rows that have at least the field by which the list is sorted.
     pub sort_rows: Option<MakeRows<'a, T, Value>>,
@@ -61,8 +66,19 @@ pub(super) fn reply_rows_by<Row: Serialize>(
     rows: Vec<Row>,
     default_order: &[&str],
 ) -> ApiResult<RowList<Row>> {
-    let rows = rows.into_iter().map(|row| to_json(&row)).collect();
-    Ok(ApiReply::rows(encode_rows(request, rows, default_order)?))
+    reply_each(request, &rows, |row| row, default_order)
+}
+
+/// Answers with a list whose rows need no query. Only one of them exists at a time. Without a `default_order`, the
+/// objects keep theirs.
+pub(super) fn reply_each<'t, T, Made: Serialize + Borrow<Row>, Row>(
+    request: &ApiRequest,
+    objects: &'t [T],
+    row: impl Fn(&'t T) -> Made,
+    default_order: &[&str],
+) -> ApiResult<RowList<Row>> {
+    let row = |at: usize| to_json(&row(&objects[at]));
+    encode_rows(request, objects.len(), &row, default_order).map(ApiReply::into_rows)
 }
 
 /// Answers with one object.
@@ -75,6 +91,15 @@ pub(super) fn reply<T, Row: Serialize>(
     request: &ApiRequest,
     listed: Listed<'_, T, Row>,
 ) -> ApiResult<RowList<Row>> {
+    reply_weighed(request, listed, |_| 0)
+}
+
+/// Like [`reply`], for objects with arguments. `bytes` has their size.
+pub(super) fn reply_weighed<T, Row: Serialize>(
+    request: &ApiRequest,
+    listed: Listed<'_, T, Row>,
+    bytes: fn(&T) -> usize,
+) -> ApiResult<RowList<Row>> {
     let objects = &listed.objects;
     let at = |indexes: &[usize]| -> Vec<&T> { indexes.iter().map(|at| &objects[*at]).collect() };
     let names: Vec<_> = objects.iter().map(listed.names).collect();
@@ -83,8 +108,8 @@ pub(super) fn reply<T, Row: Serialize>(
         Some(sort_rows) => sort_rows(&at(indexes)),
         None => rows(indexes),
     };
-    let text = encode_listed(request, &names, &rows, &sort_rows)?;
-    Ok(ApiReply::rows(text))
+    let bytes = |at: usize| bytes(&objects[at]);
+    encode_listed(request, &names, &bytes, &rows, &sort_rows).map(ApiReply::into_rows)
 }
 
 /// Answers with a page of a list that is in the order of virtual hosts and names already. `rows` returns the rows with
@@ -98,52 +123,62 @@ pub(super) fn reply_plain_page<Row: Serialize>(
     let Some(page) = PageRequest::of(request)?.filter(|it| is_plain && it.name.is_none()) else {
         return Ok(None);
     };
-    let (as_user, mut text, mut total) = (request.control().handle, RowWriter::new(request), 0);
+    let (as_user, mut all, mut total) = (request.control().handle, Vec::new(), 0);
     let (first, end) = (page.first(), page.first().saturating_add(page.size));
     for scope in request.scopes()? {
         let wanted = first.saturating_sub(total)..end.saturating_sub(total);
         let (found, count) = rows(&as_user, scope, wanted)?;
-        found.iter().for_each(|row| text.add(to_json(row)));
+        all.extend(found);
         total += count;
     }
-    let fields = page.fields(total, total)?;
-    Ok(Some(ApiReply::rows(text.finish(Some(fields)))))
+    let mut text = RowWriter::new(request, Some(page.fields(total, total)?))?;
+    all.iter().try_for_each(|row| text.add(to_json(row)))?;
+    Ok(Some(text.finish()?.into_rows()))
 }
 
 // The rest knows no type of rows, so that all lists share its code.
 
 fn encode_rows(
     request: &ApiRequest,
-    mut rows: Vec<Value>,
+    count: usize,
+    row: &dyn Fn(usize) -> Value,
     default_order: &[&str],
-) -> Result<Vec<u8>, ApiError> {
+) -> ApiResult<EncodedRows> {
     let order = ListOrder::of(request);
     let mut fields: Vec<&str> = order.field.into_iter().collect();
     fields.extend(default_order);
-    rows.sort_by_cached_key(|row| SortKeys::of(row, &fields));
-    if order.is_reversed {
-        rows.reverse();
+    let mut indexes: Vec<usize> = (0..count).collect();
+    if !fields.is_empty() {
+        let mut keys = ChargedKeys::new(&request.memory);
+        (0..count).try_for_each(|at| keys.add(&row(at), &fields))?;
+        keys.sort(&mut indexes);
     }
-    let name = |row: &Value| row[NAME].as_str().unwrap_or_default().to_owned();
+    if order.is_reversed {
+        indexes.reverse();
+    }
+    let name = |at: &usize| row(*at)[NAME].as_str().unwrap_or_default().to_owned();
     let page = PageRequest::of(request)?;
     let is_filtered = page.as_ref().is_some_and(|page| page.name.is_some());
-    if is_filtered && rows.first().is_some_and(|row| row.get(NAME).is_none()) {
+    if is_filtered && count > 0 && row(0).get(NAME).is_none() {
         let warning = "parameter \"name\" finds nothing: the objects of this list have no name";
         request.warnings.add(warning.to_owned());
     }
-    let page = page.map(|page| page.select(&mut rows, name)).transpose()?;
-    let mut text = RowWriter::new(request);
-    rows.into_iter().for_each(|row| text.add(row));
-    Ok(text.finish(page))
+    let page = page
+        .map(|page| page.select(&mut indexes, name))
+        .transpose()?;
+    let mut text = RowWriter::new(request, page)?;
+    indexes.into_iter().try_for_each(|at| text.add(row(at)))?;
+    text.finish()
 }
 
-/// `names` has the virtual host and the name of each object.
+/// `names` has the virtual host and the name of each object, and `bytes` the size of its arguments.
 fn encode_listed(
     request: &ApiRequest,
     names: &[[&str; 2]],
+    bytes: &dyn Fn(usize) -> usize,
     rows: RowsAt<'_>,
     sort_rows: RowsAt<'_>,
-) -> Result<Vec<u8>, ApiError> {
+) -> ApiResult<EncodedRows> {
     let order = ListOrder::of(request);
     let mut indexes: Vec<usize> = (0..names.len()).collect();
     match order.field.filter(|field| !NAMES.contains(field)) {
@@ -156,12 +191,11 @@ fn encode_listed(
         }),
         Some(field) => {
             let fields = [field, NAMES[0], NAMES[1]];
-            let mut keys = Vec::with_capacity(names.len());
-            for slice in indexes.chunks(SLICE_MAX) {
-                let rows = sort_rows(slice)?;
-                keys.extend(rows.iter().map(|row| SortKeys::of(row, &fields)));
+            let mut keys = ChargedKeys::new(&request.memory);
+            for slice in slices(&indexes, bytes) {
+                (sort_rows(slice)?.iter()).try_for_each(|row| keys.add(row, &fields))?;
             }
-            indexes.sort_by_key(|at| &keys[*at]);
+            keys.sort(&mut indexes);
         }
     }
     if order.is_reversed {
@@ -171,13 +205,13 @@ fn encode_listed(
     let name = |at: &usize| names[*at][1].to_owned();
     let page = page.map(|page| page.select(&mut indexes, name));
     let page = page.transpose()?;
-    let mut text = RowWriter::new(request);
-    for slice in indexes.chunks(SLICE_MAX) {
+    let mut text = RowWriter::new(request, page)?;
+    for slice in slices(&indexes, bytes) {
         let rows = rows(slice)?.into_iter();
         rows.filter(|row| !row.is_null())
-            .for_each(|row| text.add(row));
+            .try_for_each(|row| text.add(row))?;
     }
-    Ok(text.finish(page))
+    text.finish()
 }
 
 struct ListOrder<'a> {
@@ -192,65 +226,6 @@ impl ListOrder<'_> {
             field: request.query("sort").filter(|field| !field.is_empty()),
             is_reversed: request.is_set("sort_reverse"),
         }
-    }
-}
-
-/// The values by which a row is sorted. A missing one is 0.
-struct SortKeys(Vec<Value>);
-
-impl SortKeys {
-    fn of(row: &Value, fields: &[&str]) -> SortKeys {
-        let value = |field: &&str| {
-            let mut parts = field.split('.');
-            let found = parts.try_fold(row, |value, part| value.get(part));
-            found.cloned().unwrap_or(json!(0))
-        };
-        SortKeys(fields.iter().map(value).collect())
-    }
-}
-
-impl Ord for SortKeys {
-    fn cmp(&self, other: &SortKeys) -> Ordering {
-        let pairs = self.0.iter().zip(&other.0);
-        let mut orders = pairs.map(|(one, other)| compare(one, other));
-        orders
-            .find(|order| order.is_ne())
-            .unwrap_or(Ordering::Equal)
-    }
-}
-
-impl PartialOrd for SortKeys {
-    fn partial_cmp(&self, other: &SortKeys) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for SortKeys {
-    fn eq(&self, other: &SortKeys) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for SortKeys {}
-
-/// The order of Erlang's terms: numbers, atoms, maps, lists, texts.
-fn compare(one: &Value, other: &Value) -> Ordering {
-    let rank = |value: &Value| match value {
-        Value::Number(_) => 0,
-        Value::Bool(false) => 1,
-        Value::Null => 2,
-        Value::Bool(true) => 3,
-        Value::Object(_) => 4,
-        Value::Array(_) => 5,
-        Value::String(_) => 6,
-    };
-    match (one, other) {
-        (Value::Number(one), Value::Number(other)) => {
-            let number = |value: &serde_json::Number| value.as_f64().unwrap_or(0.0);
-            number(one).total_cmp(&number(other))
-        }
-        (Value::String(one), Value::String(other)) => one.cmp(other),
-        (one, other) => rank(one).cmp(&rank(other)),
     }
 }
 
@@ -377,82 +352,51 @@ impl NameFilter {
 }
 
 /// Encodes rows at once, because they need much less memory as text.
-struct RowWriter {
+struct RowWriter<'r> {
     columns: Columns,
-    text: Vec<u8>,
+    page: Option<PageFields>,
+    text: AnswerWriter<'r, EncodedRows>,
     count: usize,
 }
 
-impl RowWriter {
-    fn new(request: &ApiRequest) -> RowWriter {
-        RowWriter {
-            columns: Columns::of(request),
-            text: vec![b'['],
-            count: 0,
+impl<'r> RowWriter<'r> {
+    fn new(request: &'r ApiRequest, page: Option<PageFields>) -> Result<RowWriter<'r>, ApiError> {
+        let mut text = AnswerWriter::new(request, ApiReply::json_head());
+        if page.is_some() {
+            text.put(b"{\"items\":")?;
         }
+        text.put(b"[")?;
+        Ok(RowWriter {
+            columns: Columns::of(request),
+            page,
+            text,
+            count: 0,
+        })
     }
 
-    fn add(&mut self, row: Value) {
+    fn add(&mut self, row: Value) -> Result<(), ApiError> {
         if self.count > 0 {
-            self.text.push(b',');
+            self.text.put(b",")?;
         }
         self.count += 1;
-        let row = self.columns.select(row);
-        serde_json::to_writer(&mut self.text, &row).expect("a buffer accepts everything");
+        self.text.put_json(&self.columns.select(row))
     }
 
-    fn finish(mut self, page: Option<PageFields>) -> Vec<u8> {
-        self.text.push(b']');
-        let Some(PageFields {
-            total,
-            filtered,
-            number,
-            size,
-        }) = page
-        else {
-            return self.text;
-        };
-        let head = RabbitPage {
-            total_count: total,
-            item_count: self.count,
-            filtered_count: filtered,
-            page: number,
-            page_size: size,
-            page_count: filtered.div_ceil(size),
-        };
-        let mut text = encode(&to_json(&head));
-        text.pop();
-        text.extend_from_slice(b",\"items\":");
-        text.append(&mut self.text);
-        text.push(b'}');
-        text
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rows_are_sorted_like_terms() {
-        let mut rows = [
-            json!({"a": {"b": "x"}}),
-            json!({"a": {"b": 2.5}}),
-            json!({"a": 1}),
-            json!({"a": {"b": true}}),
-            json!({"a": {"b": null}}),
-            json!({"a": {"b": -1}}),
-        ];
-        rows.sort_by_cached_key(|row| SortKeys::of(row, &["a.b"]));
-        let sorted: Vec<_> = rows.iter().map(|row| row["a"]["b"].clone()).collect();
-        let expected = [
-            json!(-1),
-            json!(null),
-            json!(2.5),
-            json!(null),
-            json!(true),
-            json!("x"),
-        ];
-        assert_eq!(sorted, expected, "a missing field is 0, and null an atom");
+    fn finish(mut self) -> ApiResult<EncodedRows> {
+        self.text.put(b"]")?;
+        if let Some(page) = &self.page {
+            let mut fields = encode(&to_json(&RabbitPage {
+                total_count: page.total,
+                item_count: self.count,
+                filtered_count: page.filtered,
+                page: page.number,
+                page_size: page.size,
+                page_count: page.filtered.div_ceil(page.size),
+            }));
+            // They continue the object that has the items.
+            fields[0] = b',';
+            self.text.put(&fields)?;
+        }
+        self.text.finish()
     }
 }

@@ -1,12 +1,15 @@
 //! Charges the bodies of requests and the unread answers to their user, in the [account of memory](broker::memory).
 //!
-//! Nothing is refused. A request waits instead:
+//! A request waits for memory:
 //!
 //! - It does not begin while its user may not grow and has answers that are not read.
 //! - Its body is not read further while its user may not grow. One such request at a time has the *pass*, and goes on.
 //!
-//! Caveats: a list is charged only when it is complete. A follower charges nothing for what it forwards.
+//! A long answer is also charged while it is built: see [`answer_writer`](super::answer_writer).
+//!
+//! Caveat: a follower charges nothing for what it forwards.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,11 +25,17 @@ use tokio::time::{sleep, timeout};
 
 use super::service::acquire;
 
+pub(super) const ANSWER_MEMORY: Limit =
+    Limit::set_by("memory for an HTTP answer", "limits.memory_bytes");
 const HTTP_MEMORY: Limit = Limit::set_by("HTTP bodies in memory", "limits.memory_bytes");
 /// A request can always have this much, and a user this much of unread answers.
 const FREE_BYTES: usize = 256 << 10;
 /// A socket takes a smaller answer at once.
 const CHARGED_ANSWER_BYTES_MIN: u64 = 16 << 10;
+/// An answer that is being built can always have this part of the limit.
+const FREE_ANSWER_DIVISOR: u64 = 64;
+/// Answers that are streamed at the same time. Each keeps a thread while its client reads.
+const STREAMS_MAX: usize = 3;
 /// A waiting request asks the account again after this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -35,6 +44,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct HttpMemory {
     pass: Arc<Semaphore>,
     unread_bytes: Arc<Mutex<UserShares>>,
+    /// The users who have a streamed answer.
+    streaming: Arc<Mutex<BTreeSet<Arc<str>>>>,
+}
+
+/// Permits one streamed answer, until it is dropped.
+pub(super) struct StreamPlace {
+    user: Arc<str>,
+    shared: HttpMemory,
 }
 
 /// The charge of one request. It ends when this is dropped.
@@ -47,6 +64,8 @@ pub(super) struct RequestMemory {
 
 struct RequestCharge {
     charge: MemoryCharge,
+    /// Of an answer that is being built.
+    answer: MemoryCharge,
     pass: Option<OwnedSemaphorePermit>,
 }
 
@@ -66,6 +85,7 @@ impl Default for HttpMemory {
         HttpMemory {
             pass: Arc::new(Semaphore::new(1)),
             unread_bytes: Arc::default(),
+            streaming: Arc::default(),
         }
     }
 }
@@ -75,11 +95,16 @@ impl HttpMemory {
     pub fn of_request(&self, user: &str, topology: &Topology) -> Arc<RequestMemory> {
         let holder = topology.memory().holder(user, NamespaceId::DEFAULT);
         let charge = holder.charge(MemoryKind::Uploads, 0);
+        let answer = holder.charge(MemoryKind::Output, 0);
         Arc::new(RequestMemory {
             shared: self.clone(),
             holder,
             limits_met: topology.limits_met().clone(),
-            own: Mutex::new(RequestCharge { charge, pass: None }),
+            own: Mutex::new(RequestCharge {
+                charge,
+                answer,
+                pass: None,
+            }),
         })
     }
 }
@@ -151,6 +176,52 @@ impl RequestMemory {
         }
     }
 
+    /// Charges the bytes that building the answer needs by now, unless they exceed twice the memory that stays free.
+    pub fn admits_answer(&self, bytes: usize) -> bool {
+        let (answer, bytes) = (&mut lock(&self.own).answer, bytes as u64);
+        let Some(more) = bytes.checked_sub(answer.bytes()) else {
+            return true;
+        };
+        let account = self.holder.account();
+        let left = account.free_bytes(MemoryKind::Uploads).saturating_sub(more);
+        let is_small =
+            (account.limit_bytes()).is_none_or(|limit| bytes <= limit / FREE_ANSWER_DIVISOR);
+        let is_admitted = is_small || bytes / 2 <= left;
+        if is_admitted {
+            answer.set(bytes);
+        }
+        is_admitted
+    }
+
+    /// What is charged for building the answer.
+    pub fn answer_bytes(&self) -> usize {
+        lock(&self.own).answer.bytes() as usize
+    }
+
+    pub fn shrink_answer(&self, bytes: usize) {
+        let answer = &mut lock(&self.own).answer;
+        answer.set(answer.bytes().min(bytes as u64));
+    }
+
+    /// The same bytes, charged until they are sent.
+    pub fn unread(&self, bytes: Bytes) -> Bytes {
+        lock(&self.shared.unread_bytes).take(self.holder.user(), bytes.len());
+        Bytes::from_owner(UnreadAnswer {
+            charge: self.holder.charge(MemoryKind::Output, bytes.len() as u64),
+            bytes,
+            shared: self.shared.clone(),
+        })
+    }
+
+    /// `None` if the user has a streamed answer already, or the server has [`STREAMS_MAX`].
+    pub fn take_stream_place(&self) -> Option<StreamPlace> {
+        let (mut users, user) = (lock(&self.shared.streaming), self.holder.user());
+        (users.len() < STREAMS_MAX && users.insert(Arc::clone(user))).then(|| StreamPlace {
+            user: Arc::clone(user),
+            shared: self.shared.clone(),
+        })
+    }
+
     /// The same response. Its body is charged until it is sent, unless it is a stream.
     pub async fn charge_answer(&self, response: Response<Body>) -> Response<Body> {
         if response.body().size_hint().exact() < Some(CHARGED_ANSWER_BYTES_MIN) {
@@ -159,13 +230,13 @@ impl RequestMemory {
         let (parts, body) = response.into_parts();
         let bytes = to_bytes(body, usize::MAX).await;
         let bytes = bytes.expect("a body with an exact size is in memory");
-        lock(&self.shared.unread_bytes).take(self.holder.user(), bytes.len());
-        let answer = UnreadAnswer {
-            charge: self.holder.charge(MemoryKind::Output, bytes.len() as u64),
-            bytes,
-            shared: self.shared.clone(),
-        };
-        Response::from_parts(parts, Bytes::from_owner(answer).into())
+        Response::from_parts(parts, self.unread(bytes).into())
+    }
+}
+
+impl Drop for StreamPlace {
+    fn drop(&mut self) {
+        lock(&self.shared.streaming).remove(&self.user);
     }
 }
 
@@ -212,6 +283,19 @@ mod tests {
             assert!(small.grow(FREE_BYTES).now_or_never().is_some());
             drop(first);
             assert!(second.grow(50 * MB).now_or_never().is_some());
+        });
+    }
+
+    #[test]
+    fn answers_that_are_built_share_the_free_memory() {
+        with_requests(["ann", "ann", "bob"], |[first, second, other]| {
+            assert!(first.admits_answer(30 * MB) && !first.admits_answer(40 * MB));
+            assert!(!second.admits_answer(30 * MB) && other.admits_answer(10 * MB));
+            let place = first.take_stream_place();
+            assert!(place.is_some() && second.take_stream_place().is_none());
+            assert!(other.take_stream_place().is_some());
+            drop((first, place));
+            assert!(second.admits_answer(20 * MB) && second.take_stream_place().is_some());
         });
     }
 

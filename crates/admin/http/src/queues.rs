@@ -7,9 +7,9 @@ use api::rabbitmq::{RabbitQueue, RabbitQueueDetails};
 use api::schema::RowList;
 use api::{field, fields};
 use broker::command_batch::DeleteCondition;
-use broker::topology::{Queue, TopologyScope};
+use broker::topology::Queue;
 use control::object_change::ObjectChange;
-use control::queries::{ReportQueues, SLICE_MAX};
+use control::queries::ReportQueues;
 use control::rabbitmq::lists::queue_rows;
 use control::rabbitmq::without_effect;
 use declarations::rabbitmq::definition::DefinedQueue;
@@ -28,6 +28,13 @@ const STATUS_FIELDS: [&str; 4] =
     fields!(RabbitQueue: messages, messages_ready, messages_unacknowledged, consumers);
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitQueue>> {
+    list_where(request, |_| true)
+}
+
+fn list_where(
+    request: &ApiRequest,
+    is_wanted: impl Fn(&Queue) -> bool,
+) -> ApiResult<RowList<RabbitQueue>> {
     let by_status = request
         .query("sort")
         .is_some_and(|field| STATUS_FIELDS.contains(&field));
@@ -48,12 +55,12 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitQueue>> {
         false => Ok(rows_of(slice, None)?.iter().map(to_json).collect()),
     };
     let listed = Listed {
-        objects: queues.collect(),
+        objects: queues.filter(|(_, queue)| is_wanted(queue)).collect(),
         names: |(vhost, queue)| [vhost, &queue.spec.name],
         rows: &|slice| rows_of(slice, Some(&samples)),
         sort_rows: Some(sort_rows),
     };
-    list::reply(request, listed)
+    list::reply_weighed(request, listed, |(_, queue)| queue.spec.arguments.len())
 }
 
 /// Rows to sort by: whole ones of thousands of queues take too long.
@@ -81,24 +88,10 @@ fn status_rows(
 /// Those that clients of the user in the path have created.
 pub(super) fn list_of_user(request: &ApiRequest) -> ApiResult<RowList<RabbitQueue>> {
     let user = request.path("user");
-    let scopes = request.scopes()?.into_iter();
-    let queues = scopes.flat_map(TopologyScope::queues);
     let is_named = |id: &str| gateway::access::name_of_user(id) == user;
-    let created = queues.filter(|queue| queue.spec.declared_by.as_deref().is_some_and(is_named));
-    let samples = RequestedSamples::of(request)?;
-    let mut found = Vec::new();
-    for slice in created
-        .map(|queue| &**queue)
-        .collect::<Vec<_>>()
-        .chunks(SLICE_MAX)
-    {
-        found.extend(
-            rows(request, slice.to_vec(), Some(&samples))?
-                .into_iter()
-                .flatten(),
-        );
-    }
-    list::reply_rows(request, found)
+    list_where(request, |queue| {
+        queue.spec.declared_by.as_deref().is_some_and(is_named)
+    })
 }
 
 /// `None` for a queue that no longer exists.

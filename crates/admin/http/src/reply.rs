@@ -164,6 +164,26 @@ impl<T> ApiReply<T> {
         ApiReply::of(self.0.with(SET_COOKIE, cookie))
     }
 
+    /// A reply in JSON, without its body.
+    pub fn json_head() -> ApiReply<T> {
+        ApiReply::of(EncodedReply::json_text(Vec::new()))
+    }
+
+    /// For an [`AnswerWriter`](super::answer_writer::AnswerWriter), which has encoded a `T`.
+    pub fn with_text(mut self, text: Vec<u8>) -> ApiReply<T> {
+        self.0.body = ReplyBody::Whole(text);
+        self
+    }
+
+    /// The status and the headers of this reply, with another body.
+    pub fn response_with(&self, body: Body) -> Response<Body> {
+        let head = EncodedReply {
+            headers: self.0.headers.clone(),
+            ..EncodedReply::empty(self.0.status)
+        };
+        head.into_response().map(|_| body)
+    }
+
     pub fn encoded(self) -> EncodedReply {
         self.0
     }
@@ -204,10 +224,12 @@ impl<T: Serialize> ApiReply<Option<T>> {
     }
 }
 
-impl<Row> ApiReply<RowList<Row>> {
-    /// For [`list`](super::list), which has sorted and encoded rows of this type.
-    pub fn rows(text: Vec<u8>) -> ApiReply<RowList<Row>> {
-        ApiReply::of(EncodedReply::json_text(text))
+/// The sorted rows of a [list](super::list), whose code is the same for all types.
+pub(super) struct EncodedRows;
+
+impl ApiReply<EncodedRows> {
+    pub fn into_rows<Row>(self) -> ApiReply<RowList<Row>> {
+        ApiReply::of(self.0)
     }
 }
 
@@ -239,10 +261,11 @@ impl ApiReply<PlainText> {
 }
 
 impl ApiReply<AnswerLines> {
-    pub fn lines(lines: Vec<u8>) -> ApiReply<AnswerLines> {
+    /// The reply without its body.
+    pub fn lines_head() -> ApiReply<AnswerLines> {
         ApiReply::of(EncodedReply::new(
             AnswerLines::SHAPE,
-            ReplyBody::Whole(lines),
+            ReplyBody::Whole(Vec::new()),
         ))
     }
 }

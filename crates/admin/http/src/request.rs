@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use super::answer_writer::EarlyResponse;
 use super::body;
 use super::client_refusal::refused_change;
 use super::forwarding::RequestOrigin;
@@ -122,6 +123,7 @@ pub(super) struct ApiRequest {
     pub head: RequestHead,
     pub body: Bytes,
     pub warnings: RequestWarnings,
+    pub early: EarlyResponse,
 }
 
 /// Tools send the names in the path in the body, too.

@@ -25,7 +25,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{interval, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -481,9 +481,14 @@ impl Api {
                 slot
             }
         };
+        let (early, streamed) = oneshot::channel();
+        request
+            .early
+            .set(request.head.origin.is_none().then_some(early));
         let run = move || {
             let _slot = slot;
             let result = (operation.run.call)(&request);
+            request.early.set(None);
             match &result {
                 Ok(_) => request.warnings.add_unused(&request.head.query),
                 Err(error) => request.count(error.limit()),
@@ -498,7 +503,11 @@ impl Api {
             let reply = result.unwrap_or_else(ApiError::into_reply);
             reply.with_warnings(request.warnings)
         };
-        let reply = spawn_blocking(run).await.map_err(failed)?;
+        let running = spawn_blocking(run);
+        if let Ok(response) = streamed.await {
+            return Ok(response);
+        }
+        let reply = running.await.map_err(failed)?;
         Ok(memory.charge_answer(reply.into_response()).await)
     }
 

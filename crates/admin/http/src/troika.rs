@@ -24,6 +24,7 @@ use control::service::ErrorDetail;
 use declarations::resource::Resource;
 use serde_json::{Map, Value};
 
+use super::answer_writer::AnswerWriter;
 use super::body::{JsonBody, read};
 use super::list;
 use super::reply::{ApiError, ApiReply, ApiResult};
@@ -36,6 +37,8 @@ const BODY_BYTES: usize = 64 << 10;
 const MESSAGES_MAX: usize = 1000;
 /// Of all bodies in one answer. Each can have an equal part of it.
 const BODIES_BYTES_MAX: usize = 64 << 20;
+/// A body is in its row, in the JSON value of that, and in the text.
+const BODY_COPIES: usize = 3;
 
 pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
     Ok(ApiReply::json(&request.ask(&question::diagnose())?.result))
@@ -153,7 +156,16 @@ pub(super) fn cancel_scheduled(
 pub(super) fn limits(request: &ApiRequest) -> Result<(usize, usize), ApiError> {
     let limit = number(request, "limit", MESSAGES)?.min(MESSAGES_MAX);
     let body_bytes_max = number(request, "body_bytes", BODY_BYTES)?;
-    Ok((limit, body_bytes_max.min(BODIES_BYTES_MAX / limit.max(1))))
+    let mut bytes_max = body_bytes_max.min(BODIES_BYTES_MAX / limit.max(1));
+    // Bodies are cut further if the memory is short. The rows say so, as for any cut.
+    while bytes_max > 0
+        && !request
+            .memory
+            .admits_answer(BODY_COPIES * limit * bytes_max)
+    {
+        bytes_max /= 2;
+    }
+    Ok((limit, bytes_max))
 }
 
 /// How much of a single body is shown.
@@ -302,8 +314,10 @@ pub(super) fn control(request: &ApiRequest) -> ApiResult<AnswerLines> {
         true => ErrorDetail::Kinds,
         false => ErrorDetail::Basic,
     };
-    let answer = request.control().answer_text(&request.body, errors);
-    Ok(ApiReply::lines(answer))
+    let mut answer = AnswerWriter::new(request, ApiReply::lines_head());
+    // The writer keeps its error.
+    let _ = (request.control()).answer_to(&request.body, errors, &mut answer);
+    answer.finish()
 }
 
 /// Refuses a name before anything is said about it, also to an administrator. The operation checks the object that

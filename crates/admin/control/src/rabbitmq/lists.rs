@@ -90,10 +90,14 @@ fn queues(
     let queues: Vec<_> = queues
         .filter(|queue| page.matches(&[&queue.spec.name]))
         .collect();
-    page.emit_slices(&queues, |slice| {
-        let queues: Vec<&Queue> = slice.iter().map(|queue| &****queue).collect();
-        Ok(queue_rows(handle, &queues, topology)?)
-    })
+    page.emit_weighed(
+        &queues,
+        |it| it.spec.arguments.len(),
+        |slice| {
+            let queues: Vec<&Queue> = slice.iter().map(|queue| &****queue).collect();
+            Ok(queue_rows(handle, &queues, topology)?)
+        },
+    )
 }
 
 /// The rows of at most [`SLICE_MAX`](crate::queries::SLICE_MAX) queues; `None` for one that
@@ -149,13 +153,17 @@ fn exchanges(
         .addresses()
         .filter(|address| is_exchange(address) && page.matches(&[&address.spec.name]));
     let exchanges: Vec<_> = exchanges.collect();
-    page.emit_slices(&exchanges, |slice| {
-        let ids = slice.iter().map(|address| address.id).collect();
-        let rows = slice.iter().zip(handle.ask(CountAddresses(ids))?);
-        Ok(rows
-            .map(|(address, counters)| objects::exchange(address, &counters, topology))
-            .collect())
-    })
+    page.emit_weighed(
+        &exchanges,
+        |it| it.spec.arguments.len(),
+        |slice| {
+            let ids = slice.iter().map(|address| address.id).collect();
+            let rows = slice.iter().zip(handle.ask(CountAddresses(ids))?);
+            Ok(rows
+                .map(|(address, counters)| objects::exchange(address, &counters, topology))
+                .collect())
+        },
+    )
 }
 
 enum ListedBinding<'t> {

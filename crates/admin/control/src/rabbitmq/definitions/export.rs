@@ -1,51 +1,174 @@
 //! Exports definitions. Exclusive queues and the broker's own objects are left out, as in RabbitMQ.
+//!
+//! The objects can fill the memory, so an [`Export`] encodes one at a time.
 
 use api::answer::BindingTargetKind;
+use api::field;
+use api::json::to_json;
 use api::rabbitmq::{
     ExportedBinding, ExportedExchange, ExportedPolicy, ExportedQueue, ExportedVhost,
-    RabbitDefinitions, VhostMetadata,
+    RabbitDefinitions, RabbitPermission, RabbitUser, VhostMetadata,
 };
 use broker::topology::{
     Address, Binding, BindingTarget, Namespace, PolicyLayer, Queue, Topology, TopologyScope,
 };
 use declarations::predeclared::is_reserved_name;
 use declarations::rabbitmq::exchange_kind::exchange_type;
+use serde_json::{Map, Value};
 
 use crate::kinds::is_exchange;
 use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::{arguments, limits, objects, parameters, users};
 
-/// The definitions of everything. `version` is the one that clients see.
-pub fn all(topology: &Topology, version: &str) -> RabbitDefinitions {
+/// The definitions of the cluster, or of one virtual host.
+pub struct Export<'t> {
+    objects: NumerousObjects<'t>,
+    /// The arrays of the numerous objects are empty.
+    head: Map<String, Value>,
+}
+
+/// The categories that can have hundreds of thousands of objects, or large arguments.
+#[derive(Clone, Copy)]
+struct NumerousObjects<'t> {
+    topology: &'t Topology,
+    /// `None` for all virtual hosts.
+    only: Option<&'t Namespace>,
+}
+
+impl<'t> Export<'t> {
+    /// `version` is the one that clients see.
+    pub fn new(topology: &'t Topology, only: Option<&'t Namespace>, version: &str) -> Export<'t> {
+        let document = match only {
+            None => head_of_all(topology, version),
+            Some(namespace) => head_of_vhost(topology, namespace, version),
+        };
+        let Value::Object(head) = to_json(&document) else {
+            unreachable!("a struct becomes an object");
+        };
+        let objects = NumerousObjects { topology, only };
+        Export { objects, head }
+    }
+
+    /// The fields of the document. An array is empty, and comes with its objects.
+    pub fn fields(self) -> impl Iterator<Item = (String, Value, impl Iterator<Item = Value>)> {
+        let numerous = self.objects;
+        self.head.into_iter().map(move |(name, mut value)| {
+            let few = value.as_array_mut().map(std::mem::take).unwrap_or_default();
+            let objects = few.into_iter().chain(numerous.encoded(&name));
+            (name, value, objects)
+        })
+    }
+}
+
+impl<'t> NumerousObjects<'t> {
+    fn encoded(self, category: &str) -> Box<dyn Iterator<Item = Value> + 't> {
+        if category == field!(RabbitDefinitions, queues) {
+            Box::new(self.queues().map(|it| to_json(&it)))
+        } else if category == field!(RabbitDefinitions, exchanges) {
+            Box::new(self.exchanges().map(|it| to_json(&it)))
+        } else if category == field!(RabbitDefinitions, bindings) {
+            Box::new(self.bindings().map(|it| to_json(&it)))
+        } else if category == field!(RabbitDefinitions, users) {
+            Box::new(self.users().map(|it| to_json(&it)))
+        } else if category == field!(RabbitDefinitions, permissions) {
+            Box::new(self.permissions().map(|it| to_json(&it)))
+        } else {
+            Box::new(std::iter::empty())
+        }
+    }
+
+    /// Each with the name of the virtual host that its objects have.
+    fn scopes(self) -> impl Iterator<Item = (TopologyScope<'t>, Option<&'t str>)> {
+        let NumerousObjects { topology, only } = self;
+        let wanted =
+            (topology.namespaces()).filter(move |it| only.is_none_or(|only| only.id == it.id));
+        wanted.map(move |it| {
+            (
+                topology.scope(it.id),
+                only.is_none().then_some(&*it.spec.name),
+            )
+        })
+    }
+
+    fn queues(self) -> impl Iterator<Item = ExportedQueue> {
+        self.scopes().flat_map(|(scope, vhost)| {
+            let shared = scope.queues().filter(|it| it.spec.owner.is_none());
+            shared.map(move |it| queue(it, vhost))
+        })
+    }
+
+    fn exchanges(self) -> impl Iterator<Item = ExportedExchange> {
+        self.scopes().flat_map(|(scope, vhost)| {
+            let exported = scope.addresses().filter(|it| is_exported(it));
+            exported.map(move |it| exchange(it, vhost))
+        })
+    }
+
+    fn bindings(self) -> impl Iterator<Item = ExportedBinding> {
+        self.scopes().flat_map(|(scope, vhost)| {
+            (scope.bindings()).filter_map(move |it| binding(scope.topology(), it, vhost))
+        })
+    }
+
+    fn users(self) -> impl Iterator<Item = RabbitUser> {
+        self.topology.users().map(|user| users::definition(user))
+    }
+
+    fn permissions(self) -> impl Iterator<Item = RabbitPermission> {
+        self.scopes().flat_map(|(scope, _)| {
+            (scope.admitted_users()).filter_map(move |user| users::permission(scope, user))
+        })
+    }
+}
+
+/// The whole document, for tests and the fuzzer.
+pub fn whole(topology: &Topology, only: Option<&Namespace>) -> Value {
+    let fields = Export::new(topology, only, "4.3").fields();
+    let fields = fields.map(|(name, value, objects)| match value {
+        Value::Array(_) => (name, objects.collect()),
+        other => (name, other),
+    });
+    Value::Object(fields.collect())
+}
+
+/// The objects of all categories and all virtual hosts.
+pub(super) fn all_objects(topology: &Topology) -> RabbitDefinitions {
+    let numerous = NumerousObjects {
+        topology,
+        only: None,
+    };
+    RabbitDefinitions {
+        queues: numerous.queues().collect(),
+        exchanges: numerous.exchanges().collect(),
+        bindings: numerous.bindings().collect(),
+        users: Some(numerous.users().collect()),
+        permissions: Some(numerous.permissions().collect()),
+        ..with_few_objects(topology, RabbitDefinitions::default())
+    }
+}
+
+fn head_of_all(topology: &Topology, version: &str) -> RabbitDefinitions {
     let cluster = parameters::cluster_name(topology);
     RabbitDefinitions {
         explanation: format!("Definitions of cluster '{cluster}'"),
         original_cluster_name: Some(cluster),
-        ..with_all_objects(topology, document("cluster", version))
+        ..with_few_objects(topology, document("cluster", version))
     }
 }
 
-/// Adds the objects of all categories and all virtual hosts.
-pub(super) fn with_all_objects(
-    topology: &Topology,
-    mut document: RabbitDefinitions,
-) -> RabbitDefinitions {
+/// Adds the objects of all virtual hosts, except the numerous ones.
+fn with_few_objects(topology: &Topology, mut document: RabbitDefinitions) -> RabbitDefinitions {
     let scopes = || topology.namespaces().map(|one| topology.scope(one.id));
-    let permissions = scopes().flat_map(|scope| {
-        let users = scope.admitted_users();
-        users.filter_map(move |user| users::permission(scope, user))
-    });
     let topics = scopes().flat_map(TopologyScope::topic_permissions);
     let topics = topics.map(|permission| users::topic_permission(topology, &permission.spec));
     let parameters = parameters::rows(topology).filter(|row| row.name != parameters::CLUSTER_ID);
-    let users = topology.users().map(|user| users::definition(user));
-    document.users = Some(users.collect());
+    document.users = Some(Vec::new());
     document.vhosts = Some(topology.namespaces().map(vhost).collect());
-    document.permissions = Some(permissions.collect());
+    document.permissions = Some(Vec::new());
     document.topic_permissions = Some(topics.collect());
     document.global_parameters = Some(parameters.collect());
     for namespace in topology.namespaces() {
-        add_objects(
+        add_few_objects(
             topology,
             namespace,
             Some(&namespace.spec.name),
@@ -55,8 +178,8 @@ pub(super) fn with_all_objects(
     document
 }
 
-/// The definitions of a virtual host. They can be imported into another one.
-pub fn of_vhost(topology: &Topology, namespace: &Namespace, version: &str) -> RabbitDefinitions {
+/// The definitions of a virtual host can be imported into another one.
+fn head_of_vhost(topology: &Topology, namespace: &Namespace, version: &str) -> RabbitDefinitions {
     let ExportedVhost {
         name,
         limits,
@@ -70,7 +193,7 @@ pub fn of_vhost(topology: &Topology, namespace: &Namespace, version: &str) -> Ra
         metadata: Some(metadata),
         ..document("single_virtual_host", version)
     };
-    add_objects(topology, namespace, None, &mut document);
+    add_few_objects(topology, namespace, None, &mut document);
     document
 }
 
@@ -98,7 +221,7 @@ fn vhost(namespace: &Namespace) -> ExportedVhost {
 }
 
 /// `vhost` is the name of the virtual host that the objects have.
-fn add_objects(
+fn add_few_objects(
     topology: &Topology,
     namespace: &Namespace,
     vhost: Option<&str>,
@@ -115,15 +238,6 @@ fn add_objects(
     }
     let parameters = parameters::of_vhost(topology, namespace, vhost);
     document.parameters.extend(parameters);
-    for queue in scope.queues().filter(|queue| queue.spec.owner.is_none()) {
-        document.queues.push(self::queue(queue, vhost));
-    }
-    for address in scope.addresses().filter(|address| is_exported(address)) {
-        document.exchanges.push(exchange(address, vhost));
-    }
-    let bindings = scope.bindings();
-    let bindings = bindings.filter_map(|one| binding(topology, one, vhost));
-    document.bindings.extend(bindings);
     super::rocketmq::export(scope, vhost, document);
 }
 

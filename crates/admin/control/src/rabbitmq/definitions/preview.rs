@@ -83,7 +83,7 @@ fn differences(before: &[DefinedObject], after: Vec<DefinedObject>) -> Vec<Defin
 
 /// Sorted by category.
 fn objects(topology: &Topology) -> Vec<DefinedObject> {
-    let all = export::with_all_objects(topology, RabbitDefinitions::default());
+    let all = export::all_objects(topology);
     let mut objects = Vec::new();
     let mut add = |category, vhost: Option<&str>, name: &str, qualifier: &str, definition| {
         objects.push(DefinedObject {

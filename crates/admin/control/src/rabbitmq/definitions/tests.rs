@@ -29,7 +29,7 @@ pub(super) fn started() -> Topology {
 }
 
 fn export_all(topology: &Topology) -> Value {
-    json!(export::all(topology, "4.3"))
+    export::whole(topology, None)
 }
 
 fn exported() -> Value {
@@ -141,11 +141,7 @@ fn a_user_with_a_password_in_clear_can_log_in() {
 fn a_virtual_host_moves_into_another() {
     let mut topology = started();
     import(&mut topology, &exported(), None);
-    let one = json!(export::of_vhost(
-        &topology,
-        topology.namespace("shop").unwrap(),
-        "4.3"
-    ));
+    let one = export::whole(&topology, Some(topology.namespace("shop").unwrap()));
     let refused = Definitions::new(&one, None).err().unwrap();
     assert!(refused.contains("name no virtual host"), "{refused}");
     let vhosts = json!({"vhosts": [{"name": "other", "metadata": {"description": "copy"}}]});
@@ -153,7 +149,7 @@ fn a_virtual_host_moves_into_another() {
     let report = import(&mut topology, &one, Some("other"));
     assert!(report.notes.is_empty(), "{:?}", report.notes);
     let other = topology.namespace("other").unwrap();
-    let mut moved = json!(export::of_vhost(&topology, other, "4.3"));
+    let mut moved = export::whole(&topology, Some(other));
     assert_eq!(moved["description"], "copy");
     for own in [
         "original_vhost_name",

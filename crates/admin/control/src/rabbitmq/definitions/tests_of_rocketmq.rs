@@ -22,7 +22,7 @@ fn import(topology: &mut Topology, document: &Value, broker_groups: usize) -> Ve
 }
 
 fn exported(topology: &Topology) -> Value {
-    json!(export::all(topology, "4.3"))
+    export::whole(topology, None)
 }
 
 /// In the shape of `mqadmin exportMetadata -c`.

@@ -16,7 +16,7 @@ pub(super) fn at(
     server: &MbeanServer<'_>,
     path: &[String],
     depth: usize,
-    room: AnswerRoom,
+    room: AnswerRoom<'_>,
 ) -> Result<String, JmxFailure> {
     match path {
         [] => {
@@ -41,7 +41,7 @@ pub(super) fn at(
 fn of_domain(
     server: &MbeanServer<'_>,
     depth: usize,
-    room: AnswerRoom,
+    room: AnswerRoom<'_>,
 ) -> Result<String, JmxFailure> {
     let Some(depth) = depth.checked_sub(1) else {
         return room.value(&cut(json!({}), 0));

@@ -38,6 +38,8 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 const BULK_MAX: usize = 1000;
 /// Their answers are made in memory. A value that does not fit is refused, and so are later requests.
 const ANSWERS_BYTES_MAX: usize = 64 << 20;
+/// A value is copied into the one that contains it.
+const TEXT_COPIES: usize = 2;
 
 pub(super) async fn answer(
     State(site): State<Arc<ActivemqSite>>,
@@ -75,7 +77,8 @@ pub(super) async fn answer(
             let slot = slots.begin(&user.login, &memory).await;
             let answer = move || {
                 let _slot = slot;
-                JolokiaAgent::new(&user, &JmxBudget::default()).handle(request)
+                let admits = |bytes: usize| user.memory.admits_answer(TEXT_COPIES * bytes);
+                JolokiaAgent::new(&user, &JmxBudget::default(), &admits).handle(request)
             };
             spawn_blocking(answer).await
         }
@@ -91,7 +94,8 @@ pub(super) async fn answer(
             };
             let answer = move || {
                 let _slot = slot;
-                JolokiaAgent::new(&user, &JmxBudget::default()).handle_json(&body, &query)
+                let admits = |bytes: usize| user.memory.admits_answer(TEXT_COPIES * bytes);
+                JolokiaAgent::new(&user, &JmxBudget::default(), &admits).handle_json(&body, &query)
             };
             spawn_blocking(answer).await
         }
@@ -119,16 +123,20 @@ struct JolokiaAgent<'r> {
     budget: &'r JmxBudget,
     /// Requests share it until an operation may have changed something.
     server: Option<MbeanServer<'r>>,
-    room: AnswerRoom,
+    room: AnswerRoom<'r>,
 }
 
 impl<'r> JolokiaAgent<'r> {
-    fn new(user: &'r ActivemqUser, budget: &'r JmxBudget) -> JolokiaAgent<'r> {
+    fn new(
+        user: &'r ActivemqUser,
+        budget: &'r JmxBudget,
+        admits: &'r dyn Fn(usize) -> bool,
+    ) -> JolokiaAgent<'r> {
         JolokiaAgent {
             user,
             budget,
             server: None,
-            room: AnswerRoom(ANSWERS_BYTES_MAX),
+            room: AnswerRoom::new(ANSWERS_BYTES_MAX, admits),
         }
     }
 
@@ -157,13 +165,10 @@ impl<'r> JolokiaAgent<'r> {
             if number > 0 {
                 text.push(',');
             }
-            self.room = AnswerRoom(
-                self.room
-                    .0
-                    .min(ANSWERS_BYTES_MAX.saturating_sub(text.len())),
-            );
+            self.room.bytes = (self.room.bytes).min(ANSWERS_BYTES_MAX.saturating_sub(text.len()));
+            self.room.earlier_bytes = text.len();
             text += &self.handle(match request {
-                _ if self.room.0 == 0 => Err(JmxFailure::unsupported(
+                _ if self.room.bytes == 0 => Err(JmxFailure::unsupported(
                     "the answers before this one are too large",
                 )),
                 Value::Object(fields) => JolokiaRequest::of_json(fields, query),
@@ -194,9 +199,9 @@ impl<'r> JolokiaAgent<'r> {
             }
             Err(failure) => {
                 self.user.count(failure.limit);
-                if failure == room::too_large() {
+                if room::is_exceeded(&failure) {
                     // It was made up to the limit. A thousand such values must not be.
-                    self.room = AnswerRoom(0);
+                    self.room.bytes = 0;
                 }
                 let mut answer = failure.json();
                 answer["request"] = request.json();

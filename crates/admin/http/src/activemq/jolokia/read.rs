@@ -24,7 +24,11 @@ pub(super) struct AttributeRead {
 
 impl AttributeRead {
     /// The value as JSON.
-    pub fn value(&self, server: &MbeanServer<'_>, room: AnswerRoom) -> Result<String, JmxFailure> {
+    pub fn value(
+        &self,
+        server: &MbeanServer<'_>,
+        room: AnswerRoom<'_>,
+    ) -> Result<String, JmxFailure> {
         let found = server.find(&self.mbean)?;
         if self.mbean.is_pattern() {
             return self.of_all(server, &found, room);
@@ -69,7 +73,7 @@ impl AttributeRead {
         &self,
         server: &MbeanServer<'_>,
         found: &[Mbean],
-        room: AnswerRoom,
+        room: AnswerRoom<'_>,
     ) -> Result<String, JmxFailure> {
         let wanted: HashSet<&str> = self.attributes.names().iter().map(|name| &**name).collect();
         let attributes = |mbean: &Mbean| {

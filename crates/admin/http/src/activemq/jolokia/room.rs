@@ -4,12 +4,27 @@ use broker::limits_met::Limit;
 use serde_json::Value;
 
 use crate::activemq::mbeans::JmxFailure;
+use crate::memory::ANSWER_MEMORY;
 
 /// The bytes that a value may have.
 #[derive(Clone, Copy)]
-pub(super) struct AnswerRoom(pub usize);
+pub(super) struct AnswerRoom<'m> {
+    pub bytes: usize,
+    /// The length of the answers before this one.
+    pub earlier_bytes: usize,
+    /// Whether the memory admits answers of this length.
+    pub admits: &'m dyn Fn(usize) -> bool,
+}
 
-impl AnswerRoom {
+impl<'m> AnswerRoom<'m> {
+    pub fn new(bytes: usize, admits: &'m dyn Fn(usize) -> bool) -> AnswerRoom<'m> {
+        AnswerRoom {
+            bytes,
+            earlier_bytes: 0,
+            admits,
+        }
+    }
+
     /// Each item is JSON.
     pub fn array(self, items: impl Iterator<Item = String>) -> Result<String, JmxFailure> {
         self.joined(['[', ']'], items.map(Ok))
@@ -48,14 +63,22 @@ impl AnswerRoom {
     }
 
     fn check(self, bytes: usize) -> Result<(), JmxFailure> {
-        match bytes <= self.0 {
-            true => Ok(()),
-            false => Err(too_large()),
+        if bytes > self.bytes {
+            Err(too_large())
+        } else if (self.admits)(self.earlier_bytes + bytes) {
+            Ok(())
+        } else {
+            Err(too_large().at(ANSWER_MEMORY))
         }
     }
 }
 
-pub(super) fn too_large() -> JmxFailure {
+/// Whether a value has failed because it did not fit.
+pub(super) fn is_exceeded(failure: &JmxFailure) -> bool {
+    *failure == too_large() || failure.limit == Some(ANSWER_MEMORY)
+}
+
+fn too_large() -> JmxFailure {
     JmxFailure::unsupported(
         "the answer is too large; ask for fewer MBeans or attributes, or set maxDepth",
     )
@@ -73,14 +96,13 @@ mod tests {
                 .map(|name| Ok((name.to_owned(), "1".to_owned())))
                 .into_iter()
         };
+        let room = |bytes| AnswerRoom::new(bytes, &|_| true);
+        let short = AnswerRoom::new(100, &|bytes| bytes < 10).object(members());
+        assert_eq!(short.unwrap_err().limit, Some(ANSWER_MEMORY));
         let text = r#"{"a\"":1,"b":1}"#;
-        assert_eq!(AnswerRoom(text.len()).object(members()).unwrap(), text);
-        assert!(AnswerRoom(text.len() - 1).object(members()).is_err());
-        assert!(
-            AnswerRoom(100)
-                .array(std::iter::repeat("1".to_owned()))
-                .is_err()
-        );
-        assert_eq!(AnswerRoom(2).array(std::iter::empty()).unwrap(), "[]");
+        assert_eq!(room(text.len()).object(members()).unwrap(), text);
+        assert!(room(text.len() - 1).object(members()).is_err());
+        assert!(room(100).array(std::iter::repeat("1".to_owned())).is_err());
+        assert_eq!(room(2).array(std::iter::empty()).unwrap(), "[]");
     }
 }
