@@ -23,6 +23,7 @@
 //! thread is unexpectedly slow, it delays new connections and operators once. If a peer disconnects while its front
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
+mod abandoned;
 mod accepting;
 mod announcing;
 pub(crate) mod background_job;
@@ -401,6 +402,7 @@ impl Reactor {
         self.begin_turn(start)?;
         let mut work = self.read_ready();
         self.time_out_handshakes(start);
+        self.sweep_held();
         self.check_passwords();
         self.accept();
         work.messages = self.submit()?;
@@ -489,7 +491,11 @@ impl Reactor {
         }
         let clocked = event_loop.deadline();
         let clocked = clocked.map(|at| Duration::from_millis(at.since(event_loop.now)));
-        let outgoing = [self.dials.deadline(), self.discovery.deadline()];
+        let outgoing = [
+            self.dials.deadline(),
+            self.discovery.deadline(),
+            self.held_deadline(),
+        ];
         let outgoing = outgoing.into_iter().flatten().min();
         let outgoing = outgoing.map(|at| at.saturating_duration_since(Instant::now()));
         let timeouts = [

@@ -23,6 +23,17 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.memory.line.excuse();
     }
 
+    /// Whether an upload waits for memory, or is read while others do.
+    #[inline]
+    pub fn has_upload_line(&self) -> bool {
+        !self.memory.line.is_idle()
+    }
+
+    /// The connections that are not read because their uploads wait for memory.
+    pub fn waiting_uploads(&self) -> Vec<SessionId> {
+        self.memory.line.waiting()
+    }
+
     /// Must follow the events of each step.
     #[inline]
     pub(super) fn follow_blocked_publishers(&mut self) {

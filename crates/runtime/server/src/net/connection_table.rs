@@ -2,6 +2,7 @@
 
 mod delegating;
 mod dials;
+mod held;
 mod interfaces;
 mod send;
 
@@ -30,6 +31,7 @@ use crate::net::io_threads::{IoReport, IoThreads};
 use crate::net::transport::ClientTransport;
 use crate::system::fair_queue::displaced;
 pub(crate) use dials::DialOrder;
+use held::HeldConnections;
 
 /// Empty send buffers that are kept for reuse, and the largest that is kept.
 const SPARE_BUFFERS_MAX: usize = 64;
@@ -89,6 +91,7 @@ pub struct ConnectionTable {
     passed_on: Vec<(SessionId, Protocol)>,
     /// Are being closed.
     closing: Vec<SessionId>,
+    held: HeldConnections,
     spare: Vec<Vec<u8>>,
     pub(crate) output: OutputBudget,
     /// Of the connections that have not logged in.
@@ -315,6 +318,7 @@ impl ConnectionTable {
     pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
         self.recall_and_flush(slot);
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
+        let is_counted = self.held.forget(connection.session);
         if connection.is_internal() {
             self.internal_count -= 1;
             return Some(connection);
@@ -324,14 +328,20 @@ impl ConnectionTable {
         self.grpc_count -= usize::from(connection.grpc.is_some());
         self.closed_bytes.received += connection.received_bytes;
         self.closed_bytes.sent += connection.sent_bytes;
-        if let Some(namespace) = &connection.namespace {
-            self.in_namespaces.leave(namespace);
-        }
-        if let Some(user) = &connection.user {
-            self.of_users.leave(user);
+        if is_counted {
+            self.leave_limits(connection.namespace, connection.user.as_ref());
         }
         self.places.ended(slot, Instant::now());
         Some(connection)
+    }
+
+    fn leave_limits(&mut self, namespace: Option<NamespaceId>, user: Option<&Arc<str>>) {
+        if let Some(namespace) = &namespace {
+            self.in_namespaces.leave(namespace);
+        }
+        if let Some(user) = user {
+            self.of_users.leave(user);
+        }
     }
 
     /// Frees the slot of a connection that was removed with [`ConnectionTable::take`].

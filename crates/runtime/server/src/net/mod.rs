@@ -17,3 +17,13 @@ pub mod tls;
 pub mod transport;
 pub(crate) mod waiting_sockets;
 pub mod websocket;
+
+/// A peer is probed when it has been silent for this long.
+const PROBE_AFTER: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// Turns on TCP's keepalive, for a socket that is not read.
+pub(crate) fn keep_alive(socket: &mio::net::TcpStream) {
+    let probe = socket2::TcpKeepalive::new().with_time(PROBE_AFTER);
+    // Fails only for a local or broken socket, whose end needs no probe.
+    let _ = socket2::SockRef::from(socket).set_tcp_keepalive(&probe);
+}

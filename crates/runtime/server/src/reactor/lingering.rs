@@ -43,6 +43,7 @@ impl Reactor {
         let has_descriptor = self.used_descriptors() < connections.descriptors_max();
         is_below_limit && has_descriptor
             || self.release_oldest()
+            || self.close_abandoned()
             || is_below_limit && self.close_newest_waiting()
             || self.displace_stranger(remote)
     }

@@ -7,6 +7,7 @@ use config::LimitsConfig;
 use super::{Connection, SocketFlush, SocketRead};
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::io_threads::{InputChunk, IoThreads, SharedSocket, SocketBuffers};
+use crate::net::keep_alive;
 use crate::nodes::relay::header::ClientTls;
 
 /// The reactor's end of a delegated socket.
@@ -40,6 +41,20 @@ fn count_written(buffers: &mut SocketBuffers, unsent: &mut usize, sent: &mut u64
 impl Connection {
     pub fn is_delegated(&self) -> bool {
         self.delegation.is_some()
+    }
+
+    /// Whether the peer has closed its side. Bytes may be unread before that end.
+    pub(crate) fn has_peer_closed(&self) -> bool {
+        self.peer_closed || (self.delegation.as_ref()).is_some_and(|it| it.shared.has_peer_closed())
+    }
+
+    /// Lets the system probe the peer whenever it is silent.
+    pub(crate) fn keep_alive(&self) {
+        if let Some(delegation) = &self.delegation {
+            delegation.shared.keep_alive();
+        } else if let Some(socket) = &self.socket {
+            keep_alive(socket);
+        }
     }
 
     /// The memory of the input that its thread has read, and that the front end has not seen.

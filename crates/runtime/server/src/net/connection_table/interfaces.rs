@@ -270,12 +270,17 @@ impl Connections for ConnectionTable {
     fn pause_reading(&mut self, session: SessionId) {
         if let Some(connection) = self.of(session) {
             connection.read_paused = true;
+            // A connection that has not logged in has a time limit of its own.
+            if connection.authenticated {
+                self.held.begin(session);
+            }
         }
     }
 
     fn resume_reading(&mut self, session: SessionId) {
         if let Some(connection) = self.of(session) {
             connection.read_paused = false;
+            self.held.end(session);
             self.resumed.push(session);
         }
     }

@@ -60,6 +60,18 @@ impl SharedSocket {
     }
 
     /// May wait for a system call of the thread.
+    pub fn has_peer_closed(&self) -> bool {
+        (self.stream().as_ref()).is_some_and(ThreadStream::has_peer_closed)
+    }
+
+    /// May wait for a system call of the thread.
+    pub fn keep_alive(&self) {
+        if let Some(stream) = self.stream().as_ref() {
+            stream.keep_alive();
+        }
+    }
+
+    /// May wait for a system call of the thread.
     pub fn tls_details(&self) -> Option<TlsDetails> {
         self.stream().as_ref()?.tls_details()
     }

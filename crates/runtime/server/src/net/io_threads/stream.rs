@@ -81,6 +81,14 @@ impl ThreadStream {
         self.writable |= event.is_writable() || event.is_write_closed() || event.is_error();
     }
 
+    pub fn has_peer_closed(&self) -> bool {
+        self.peer_closed || self.is_ended
+    }
+
+    pub fn keep_alive(&self) {
+        crate::net::keep_alive(&self.socket);
+    }
+
     pub fn presume_writable(&mut self) {
         self.writable = true;
     }

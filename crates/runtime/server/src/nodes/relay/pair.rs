@@ -30,6 +30,8 @@ pub(super) struct RelayedPair {
     to_client: RelayFlow,
     /// The link has ended, and the client waits for the next lead.
     is_parked: bool,
+    /// The link has been full, so the end of the client may not get through. A probe finds it.
+    is_client_probed: bool,
     account: PairAccount,
 }
 
@@ -84,6 +86,7 @@ impl RelayedPair {
             to_leader: RelayFlow::Busy,
             to_client: RelayFlow::Busy,
             is_parked: false,
+            is_client_probed: false,
             account: PairAccount { counters, tracking },
         }
     }
@@ -139,6 +142,9 @@ impl RelayedPair {
         if !bytes.is_empty() {
             link.write_through(bytes);
             self.to_leader.written(client, link);
+            if link.has_output() && !std::mem::replace(&mut self.is_client_probed, true) {
+                client.keep_alive();
+            }
             if let Some(tracking) = &mut self.account.tracking {
                 tracking.tracker.sent_by_client(bytes);
                 self.check_tracking();
