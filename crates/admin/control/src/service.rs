@@ -16,6 +16,7 @@ use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
 use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
+use broker::limits_met::Limit;
 use config::{ImageData, ListenerName, SharedStore};
 use logins::LoginService;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -138,7 +139,7 @@ fn accept(listener: &UnixListener, state: &Arc<ControlState>) {
     };
     // Each thread has a reference to the state, and so has the caller.
     if Arc::strong_count(state) > CONNECTIONS_MAX {
-        return;
+        return (state.handle).limit_met(Limit::fixed("connections of the control socket"));
     }
     let state = Arc::clone(state);
     let serve = move || {
@@ -192,6 +193,9 @@ impl ControlState {
             let limited = &mut (&mut requests).take(REQUEST_BYTES_MAX);
             if limited.read_until(b'\n', &mut line)? == 0 {
                 return Ok(());
+            }
+            if line.len() as u64 == REQUEST_BYTES_MAX && !line.ends_with(b"\n") {
+                (self.handle).limit_met(Limit::fixed("bytes of a request at the control socket"));
             }
             if line.trim_ascii() == ERROR_KINDS.as_bytes() {
                 out.errors = ErrorDetail::Kinds;

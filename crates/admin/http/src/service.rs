@@ -297,6 +297,7 @@ async fn serve(
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
+        .max_header_size(HEAD_BYTES_MAX)
         .serve_connection(TokioIo::new(stream), answer);
     // After other errors the client has gone, was too slow, or has sent something else than HTTP.
     if connection.await.is_err_and(|it| it.is_parse_too_large()) {

@@ -31,6 +31,7 @@ use api::rabbitmq::{
 };
 use broker::counters::{ClientCounters, QueueReport};
 use broker::id::{AddressId, Millis, QueueId, SessionId};
+use broker::limits_met::{Limit, LimitedParty};
 use control::kinds::is_exchange;
 use control::queries::{
     ConnectionDetails, CountAddresses, Overview, ReportQueues, SLICE_MAX, TakeOverview, TakeTime,
@@ -38,7 +39,7 @@ use control::queries::{
 use control::rabbitmq::objects::milliseconds;
 use control::rabbitmq::stats;
 use engine::clock::now_ms;
-use server::mailbox::{LoopEnded, TakeTopology};
+use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
 use super::node::ApiNode;
 use super::reply::ApiError;
@@ -155,6 +156,7 @@ impl Statistics {
         self.sample_links(&handle, &topology)?;
         let flows = control::flows::sample(&handle, &topology, &node.control.group_progress)?;
         self.flows.record(flows);
+        self.count_missing_rates(&handle);
         let mut clients = ClientCounters::default();
         let overview = handle.ask(TakeOverview)?;
         overview
@@ -169,6 +171,21 @@ impl Statistics {
             lead.sampled_at = Some(Instant::now());
         }
         Ok(())
+    }
+
+    fn count_missing_rates(&self, handle: &ControlHandle) {
+        let refusals = [
+            ("queues", self.queues.table().take_refused()),
+            ("exchanges", self.exchanges.table().take_refused()),
+            ("JMS topics", self.topics.table().take_refused()),
+            ("topics", self.flows.topics.table().take_refused()),
+            ("connections", locked(&self.connections).take_refused()),
+            ("channels", locked(&self.channels).take_refused()),
+        ];
+        for (objects, _) in refusals.iter().filter(|(_, has_refused)| *has_refused) {
+            let limit = Limit::fixed("objects with rates in the HTTP API");
+            handle.limit_met_by(limit, LimitedParty::named(objects));
+        }
     }
 
     /// Each with its name between members, and the number of its first counters that are lengths.

@@ -49,6 +49,7 @@ pub use end::{
 };
 pub use end_context::EndContext;
 pub use frontend::BridgeFrontend;
+pub use limits::exceeded_by_definition;
 pub use links::BridgeLinks;
 pub use local::{LocalSource, LocalTarget};
 pub use plan::{LinkAckMode, LinkOptions, LinkPlan, MessageEdit, SourceMessage};

@@ -12,7 +12,7 @@ use crate::remote::{AmqpLogin, AmqpPeer, AmqpSource, AmqpTarget};
 use crate::route::TargetRoute;
 
 /// The URIs of one end.
-const URIS_MAX: usize = 16;
+pub(crate) const URIS_MAX: usize = 16;
 
 /// ActiveMQ's options for its sockets, with or without `socket.` before them.
 const TUNING_OPTIONS: &str = "keepAlive useKeepAlive soTimeout soWriteTimeout soLinger connectionTimeout tcpNoDelay \

@@ -168,9 +168,18 @@ fn the_limits_of_http_patterns_selectors_and_keys_are_counted() {
     }
     call(api, GUEST, "POST", "/login", &long);
     await_limit(dir, "bytes of an HTTP login", 1);
-    call(api, &long.repeat(80), "GET", "/overview", "");
+    call(api, &long.repeat(14), "GET", "/overview", "");
     await_limit(dir, "bytes of the head of an HTTP request", 1);
     server.says("bytes of the head of an HTTP request");
+    for (uri, limit) in [
+        (long.clone(), "size or number of the URIs of a bridge"),
+        (long.repeat(4), "bytes of the definition of a bridge"),
+    ] {
+        let upstream = format!(r#"{{"value":{{"uri":"amqp://{uri}"}}}}"#);
+        let path = "/parameters/federation-upstream/%2F/up";
+        assert_eq!(call(api, GUEST, "PUT", path, &upstream).status, 400);
+        assert_eq!(await_limit(dir, limit, 1)["subject"], "up");
+    }
 
     let stomp: SocketAddr = format!("127.0.0.1:{}", port(dir, "stomp")).parse().unwrap();
     let (mut socket, selector) = (dial(stomp), "(".repeat(200));

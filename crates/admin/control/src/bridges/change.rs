@@ -5,6 +5,7 @@ use api::missing::ObjectKind;
 use api::request::ParameterValue;
 use bridge::federation::check_set_rights;
 use broker::id::NamespaceId;
+use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::{
     ComponentChange, ComponentParameter, Topology, TopologyChange, TopologyScope,
 };
@@ -40,10 +41,20 @@ pub(crate) fn planned_definition(
     name: &str,
     mut value: Value,
 ) -> Result<PlannedDefinition, String> {
+    let count = |limit| {
+        let party = LimitedParty::in_namespace(scope.namespace()).about(name);
+        scope.topology().limits_met().note(limit, party);
+    };
     if value.to_string().len() > VALUE_BYTES_MAX {
+        count(Limit::fixed("bytes of the definition of a bridge"));
         return Err(format!("a definition has at most {VALUE_BYTES_MAX} bytes"));
     }
     let needs = check::check(kind, vhost, &value);
+    if needs.is_err()
+        && let Some(limit) = bridge::exceeded_by_definition(&value)
+    {
+        count(limit);
+    }
     let needs = needs.map_err(|reason| without_passwords(&reason).into_owned())?;
     let known = scope.component_parameter(kind.name(), name);
     if let Some(known) = known {

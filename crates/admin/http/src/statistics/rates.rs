@@ -15,6 +15,8 @@ pub(crate) struct RateTable<K, const N: usize> {
     samples: HashMap<K, ObjectSample<N>>,
     /// When unused samples were last looked for.
     cleaned_at: Option<Instant>,
+    /// A sample did not fit, and that is not counted as a limit yet.
+    has_refused: bool,
 }
 
 #[derive(Clone)]
@@ -54,6 +56,7 @@ impl<K, const N: usize> Default for RateTable<K, N> {
         RateTable {
             samples: HashMap::new(),
             cleaned_at: None,
+            has_refused: false,
         }
     }
 }
@@ -94,7 +97,14 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
                 changed_at: unchanged.map_or(now, |last| last.changed_at),
             };
             self.samples.insert(key, sample);
+        } else {
+            self.has_refused = true;
         }
+    }
+
+    /// Whether an object has got no sample since the last call.
+    pub fn take_refused(&mut self) -> bool {
+        std::mem::take(&mut self.has_refused)
     }
 
     /// Removes objects that have no sample since then.

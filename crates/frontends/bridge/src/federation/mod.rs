@@ -41,6 +41,7 @@ use selection::{SelectedUpstream, UpstreamChoice, UpstreamChoices, federation_ke
 
 pub use rights::{check_policy_rights, check_set_rights};
 pub use selection::POLICY_KEYS;
+pub(crate) use upstream::UPSTREAMS_MAX;
 pub use upstream::{check_upstream, check_upstream_set};
 
 /// The links of all virtual hosts together. Each link has a connection.

@@ -12,7 +12,7 @@ use crate::shovel::keys::Keys;
 use crate::uris::amqp_uris;
 
 /// The upstreams of one set, and of one exchange or queue.
-pub(super) const UPSTREAMS_MAX: usize = 256;
+pub(crate) const UPSTREAMS_MAX: usize = 256;
 /// The key with which an entry of a set names its upstream.
 pub(super) const ENTRY_NAME: &str = "upstream";
 /// The set of all upstreams, which needs no definition.

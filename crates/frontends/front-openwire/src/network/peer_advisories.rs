@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use broker::command_batch::DeleteCondition;
+use broker::limits_met::Limit;
 use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::{ADVISORY, single};
 use declarations::activemq::names::{SubscriptionQueue, subscription_queue};
@@ -88,12 +89,23 @@ impl Forwarder {
     }
 
     /// The path with the peer at its end. `None` if it is too long, or has passed this broker.
-    fn extended(&self, path: Option<&Vec<BrokerId>>) -> Option<Vec<BrokerId>> {
+    fn extended(
+        &self,
+        path: Option<&Vec<BrokerId>>,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Option<Vec<BrokerId>> {
         let path = path.map_or(&[][..], Vec::as_slice);
-        let hops_max =
-            usize::try_from(self.options.consumer_ttl).map_or(PATH_MAX, |ttl| ttl.min(PATH_MAX));
-        (path.len() < hops_max && !path.contains(&self.own))
-            .then(|| [path, std::slice::from_ref(&self.peer)].concat())
+        let is_spent =
+            usize::try_from(self.options.consumer_ttl).is_ok_and(|ttl| path.len() >= ttl);
+        if is_spent || path.contains(&self.own) {
+            return None;
+        }
+        if path.len() >= PATH_MAX {
+            let limit = Limit::fixed("brokers between a consumer and a bridge");
+            scope.cx.topology.limit_met(scope.session, limit);
+            return None;
+        }
+        Some([path, std::slice::from_ref(&self.peer)].concat())
     }
 
     fn consumer_added(
@@ -103,7 +115,7 @@ impl Forwarder {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let (Some(path), Some(id), false) = (
-            self.extended(info.broker_path.as_ref()),
+            self.extended(info.broker_path.as_ref(), scope),
             &info.consumer_id,
             info.browser,
         ) else {
@@ -198,7 +210,8 @@ impl Forwarder {
     ) {
         let place = info.destination.as_ref().and_then(|it| single(it).ok());
         let place = place.filter(|it| it.kind.is_temporary() && self.options.permits(it));
-        let (Some(place), Some(path)) = (place, self.extended(info.broker_path.as_ref())) else {
+        let (Some(place), Some(path)) = (place, self.extended(info.broker_path.as_ref(), scope))
+        else {
             return;
         };
         let info = DestinationInfo {

@@ -100,12 +100,14 @@ impl NetworkPeer {
 
             return true;
         }
+        if self.unanswered.len() >= Bookmark::KEYS_MAX {
+            // If none of their answers arrives, the keys of the oldest are gone when they are repeated.
+            let limit = Limit::fixed("unanswered messages of a peer in a network");
+            cx.topology.limit_met(session, limit);
+        }
         if self.unanswered.len() < UNANSWERED_MAX {
             self.unanswered
                 .insert(message.base.command_id, (key, body_bytes(message)));
-        } else {
-            let limit = Limit::fixed("unanswered messages of a peer in a network");
-            cx.topology.limit_met(session, limit);
         }
         false
     }

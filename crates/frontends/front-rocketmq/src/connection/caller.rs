@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use broker::id::{BrokerGroup, MessageRef, PartitionId, SessionId};
+use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
@@ -117,6 +118,11 @@ impl<'c> RocketmqScope<'_, 'c> {
             .identity
             .authenticate(command, self.cx.access)
             .map_err(|denied| {
+                if std::mem::take(&mut self.caller.identity.has_met_limit) {
+                    let remark = "too many users have signed requests on this connection";
+                    return RocketmqError::new(ResponseCode::NoPermission, remark)
+                        .at(Limit::fixed("users that sign on one connection"));
+                }
                 let remark = if command.access_key().is_none() {
                     "no AccessKey in the request: clients from this address need credentials"
                 } else {

@@ -32,6 +32,8 @@ pub struct ClientIdentity {
     is_authenticated: bool,
     /// The client's name was logged.
     is_named: bool,
+    /// A request was refused for its number of signers, and that is not counted yet.
+    pub has_met_limit: bool,
     /// The requests are [translated](super::grpc), and only their date is signed.
     pub is_grpc: bool,
 }
@@ -47,6 +49,7 @@ impl ClientIdentity {
             signers: Vec::new(),
             current: RequestIdentity::default(),
             is_named: false,
+            has_met_limit: false,
             is_grpc: false,
         }
     }
@@ -143,7 +146,10 @@ impl ClientIdentity {
         match known {
             Some(_) => {}
             None if at < SIGNERS_MAX => self.signers.push(user),
-            None => return Err(Denied::default()),
+            None => {
+                self.has_met_limit = true;
+                return Err(Denied::default());
+            }
         }
         Ok(at as u16 + 1)
     }

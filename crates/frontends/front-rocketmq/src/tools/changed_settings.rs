@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker::id::BrokerGroup;
+use broker::limits_met::Limit;
 use broker::node::MACHINE_VERSION_FOURTH;
 use broker::topology::{Topology, TopologyChange};
 use declarations::rocketmq::changed_settings::{ChangedSetting, PARAMETER, RESERVED_TIME, stored};
@@ -88,11 +89,6 @@ pub fn properties_text(properties: &BTreeMap<&'static str, String>) -> String {
 
 /// The lines `name=value` that tools send. Of equal names, the last one counts.
 fn parse(body: &[u8]) -> Result<BTreeMap<&str, &str>, String> {
-    if body.len() > BODY_BYTES_MAX {
-        return Err(format!(
-            "the settings have more than {BODY_BYTES_MAX} bytes"
-        ));
-    }
     let text = std::str::from_utf8(body).map_err(|_| "the settings are not UTF-8")?;
     let lines = text.lines().map(str::trim);
     lines
@@ -150,6 +146,12 @@ pub fn update_settings(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let permit = scope.require_administrator()?;
+    if request.command.body.len() > BODY_BYTES_MAX {
+        let text =
+            format!("nothing was changed: the settings have more than {BODY_BYTES_MAX} bytes");
+        let error = RocketmqError::invalid(request.responder.version, text);
+        return Err(error.at(Limit::fixed("bytes of changed settings")).into());
+    }
     let edit = settings_edit(scope.caller, request, scope.shared).map_err(|reason| {
         RocketmqError::invalid(
             request.responder.version,

@@ -11,7 +11,6 @@ use percent_encoding::percent_decode_str;
 
 /// Stands for a password. A password that consists of these characters is written `%2A%2A%2A%2A`.
 pub const PASSWORD_MASK: &str = "****";
-const URI_BYTES_MAX: usize = 2048;
 
 /// The type has no `Display`, and `Debug` prints the mask.
 #[derive(Clone, PartialEq, Eq)]
@@ -110,8 +109,10 @@ struct UriParts {
 }
 
 impl BridgeUri {
+    pub const BYTES_MAX: usize = 2048;
+
     pub fn parse(text: &str) -> Result<BridgeUri, InvalidUri> {
-        if text.len() > URI_BYTES_MAX {
+        if text.len() > BridgeUri::BYTES_MAX {
             return Err(InvalidUri("a URI has at most 2048 bytes"));
         }
         if text.contains(|it: char| it.is_control() || it.is_whitespace() || it == '#') {

@@ -86,7 +86,7 @@ impl Reactor {
         }
     }
 
-    fn note_limit(&self, limit: Limit, remote: SocketAddr) {
+    pub(super) fn note_limit(&self, limit: Limit, remote: SocketAddr) {
         let party = LimitedParty::named(remote.ip());
         self.topology().limits_met().note(limit, party);
     }

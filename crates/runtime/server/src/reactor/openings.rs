@@ -4,6 +4,7 @@
 use std::net::Ipv4Addr;
 
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use config::TransportOpening;
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{
@@ -140,6 +141,9 @@ impl Reactor {
                 self.finish_opening(session);
             }
             UpgradeOutcome::Refused { reason, answer } => {
+                if reason == handshake::TOO_LARGE {
+                    self.note_limit(Limit::fixed("size of a WebSocket handshake"), peer.remote);
+                }
                 self.refuse_opening(session, peer, &reason, answer.as_bytes());
             }
         }

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use broker::command_batch::Command;
 use broker::id::SessionId;
+use broker::limits_met::Limit;
 use broker::work::{TURN, cost};
 use gateway::dial::is_bridge_session;
 use gateway::first_bytes;
@@ -225,10 +226,13 @@ impl Reactor {
             .connections
             .take_oldest_large_frame(LARGE_FRAMES_BYTES_MAX)
         {
-            if let Some(connection) = self.event_loop.connections.at(slot)
+            let remote = (self.event_loop.connections.at(slot)).map(|it| it.peer.remote);
+            if let Some(remote) = remote {
+                self.note_limit(Limit::fixed("bytes of large frames before login"), remote);
+            }
+            if let Some(remote) = remote
                 && let Some(suppressed) = self.rejected_log.next_line(now)
             {
-                let remote = connection.peer.remote;
                 let reason =
                     "connection closed: too many large requests of unauthenticated clients";
                 tracing::warn!(%remote, suppressed, "{reason}");

@@ -7,6 +7,7 @@ use amqp::TableRef;
 use amqp10::{Amqp10Encoder, Value};
 use broker::command_batch::Command;
 use broker::id::Token;
+use broker::limits_met::Limit;
 use broker::topology::{Binding, BindingTarget, BindingTargetName, TopologyScope};
 use declarations::predeclared::is_reply_queue;
 use declarations::rabbitmq::error::AmqpError;
@@ -79,6 +80,8 @@ pub(super) fn list(
         .sum::<usize>()
         > LISTED_BYTES_MAX
     {
+        let limit = Limit::fixed("bytes of the listed bindings");
+        scope.cx.topology.limit_met(scope.client.session, limit);
         let text = format!("the arguments of these bindings exceed {LISTED_BYTES_MAX} bytes");
         return Err(ManagementFailure::bad_request(text));
     }

@@ -12,6 +12,8 @@ use super::WebSocketBinding;
 /// Browsers send the cookies of all ports of a host.
 pub const REQUEST_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;
+/// The reason of a refusal for these limits.
+pub const TOO_LARGE: &str = "the request has more than 16 KB or 100 headers";
 /// RFC 6455, section 1.3.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
@@ -39,7 +41,6 @@ pub fn upgrade(
     bindings: &[WebSocketBinding],
     trusted_origins: &[String],
 ) -> UpgradeOutcome {
-    const TOO_LARGE: &str = "431 Request Header Fields Too Large";
     let protocols = || Vec::from_iter(bindings.iter().map(|it| it.protocol.name())).join(" and ");
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut request = Request::new(&mut headers);
@@ -49,7 +50,7 @@ pub fn upgrade(
             return UpgradeOutcome::Incomplete;
         }
         Ok(Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-            return refuse(TOO_LARGE, "the request has more than 16 KB or 100 headers");
+            return refuse("431 Request Header Fields Too Large", TOO_LARGE);
         }
         Err(_) => {
             return refuse(
