@@ -1,12 +1,17 @@
 """Near the memory limit, transactions are refused and uploads take turns. Both end without an operator.
+A backlog blocks its publisher, and a list that does not fit is streamed.
 
 To be run with a memory limit of 128 MB.
 """
 
+import json
 from concurrent.futures import ThreadPoolExecutor
+from urllib.request import Request, urlopen
 
+from pika import BasicProperties
 from pika.exceptions import ChannelClosedByBroker
 
+from hog import watched
 from scenario import run
 
 PART = bytes(100_000)
@@ -14,6 +19,8 @@ PART = bytes(100_000)
 PARTS = 200
 UPLOAD = bytes(8_000_000)
 UPLOADERS = 16
+KEYED = [f"keyed-{number}" for number in range(100)]
+PAD = "x" * 120_000
 
 
 def begin_transaction(connection, queue):
@@ -71,4 +78,76 @@ def uploads_beyond_the_limit_all_finish(s):
     s.ok(f"{UPLOADERS} concurrent uploads are confirmed")
 
 
-run(transactions_are_refused_until_others_end, uploads_beyond_the_limit_all_finish)
+def get(s, path):
+    url = f"http://{s.host}:{s.args['management']}/api{path}"
+    return urlopen(Request(url, headers={"Authorization": "Basic Z3Vlc3Q6Z3Vlc3Q="}))
+
+
+def backlog_findings(s):
+    return [it["text"] for it in json.load(get(s, "/troika/diagnosis"))["findings"] if it["code"] == "backlog_blocks"]
+
+
+def queues_are_refused_near_the_limit(s):
+    """Their arguments take the user's share, so that few messages fill the rest."""
+    with s.open() as connection:
+        channel = connection.channel()
+        channel.queue_declare("other", durable=True)
+        for queue in KEYED:
+            channel.queue_declare(queue, durable=True, arguments={"x-message-deduplication": True})
+            channel.queue_bind(queue, "amq.fanout")
+        s.operate("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "64MB")
+        try:
+            for number in range(500):
+                channel.queue_declare(f"padded-{number}", durable=True, arguments={"pad": PAD})
+        except ChannelClosedByBroker as refusal:
+            s.check("limits.memory_bytes" in refusal.reply_text, "the refusal names the key")
+        s.check(channel.is_closed, "a queue is refused")
+    s.ok("queues with large arguments are refused near the limit")
+
+
+def a_list_that_does_not_fit_is_streamed(s):
+    with get(s, "/queues?page=1&page_size=40&name=padded") as answer:
+        s.equal("chunked", answer.headers["Transfer-Encoding"], "the encoding of a long list")
+        page = json.load(answer)
+    pads = [it["arguments"]["pad"] for it in page["items"]]
+    s.check(pads == [PAD] * min(40, page["filtered_count"]), "the list has all arguments")
+    s.ok(f"a list of {len(pads)} such queues is streamed")
+
+
+def a_backlog_blocks_its_publisher_until_it_is_purged(s):
+    other = s.open().channel()
+    publisher, told = watched(s)
+    channel, sent = publisher.channel(), 0
+
+    def is_blocked():
+        nonlocal sent
+        if s.ready(other, KEYED[0]) == sent:
+            for number in range(sent, sent + 100):
+                properties = BasicProperties(headers={"x-deduplication-header": number})
+                channel.basic_publish("amq.fanout", "", b"", properties)
+            sent += 100
+        return publisher.process_data_events(0) or told
+
+    s.until("connection.blocked", is_blocked, lambda: sent)
+    s.equal(["low on memory"], told, "the reason")
+    s.check("the waiting messages of queue keyed-" in backlog_findings(s)[0], "the diagnosis names a queue")
+    other.basic_publish("", "other", b"free")
+    s.equal([b"free"], s.bodies(other, "other", 1), "the message of another connection")
+    s.ok(f"a backlog blocks its publisher after {sent} messages, and no other")
+
+    for queue in KEYED:
+        other.queue_purge(queue)
+    s.until("connection.unblocked", lambda: publisher.process_data_events(0) or told[-1] == "over")
+    s.equal([], backlog_findings(s), "the diagnosis")
+    channel.basic_publish("", "other", b"again")
+    s.equal([b"again"], s.bodies(other, "other", 1), "the message after the block")
+    s.ok("a purge ends the block")
+
+
+run(
+    transactions_are_refused_until_others_end,
+    uploads_beyond_the_limit_all_finish,
+    queues_are_refused_near_the_limit,
+    a_list_that_does_not_fit_is_streamed,
+    a_backlog_blocks_its_publisher_until_it_is_purged,
+)

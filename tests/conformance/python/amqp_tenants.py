@@ -1,6 +1,9 @@
 """A virtual host at its limit of stored bytes blocks its own publishers only, and operators see each limit."""
 
 import json
+import subprocess
+import sys
+from contextlib import suppress
 from urllib.request import Request, urlopen
 
 import pika
@@ -93,6 +96,49 @@ def expiry_ends_the_block(s):
     s.ok("its publisher is blocked until a message expires")
 
 
+def delayed_messages_count(s):
+    channel = s.open(virtual_host=SHOP).channel()
+    channel.exchange_declare("later", "x-delayed-message", durable=True, arguments={"x-delayed-type": "direct"})
+    channel.queue_bind("orders", "later", "key")
+    channel.confirm_delivery()
+    channel.basic_publish("later", "key", bytes(LIMIT), pika.BasicProperties(headers={"x-delay": 86_400_000}))
+    s.until("the virtual host is full", lambda: is_full(s))
+    blocked_until(s, channel, "a delayed exchange is deleted", lambda it: it.exchange_delete("later"))
+
+
+def publish_and_leave(s):
+    """Runs a client that sends a message, reads that it is blocked, and exits without closing its connection."""
+    program = f"""
+import os, pika
+connection = pika.BlockingConnection(pika.ConnectionParameters({s.host!r}, {s.port}, {SHOP!r}, heartbeat=0))
+connection.add_on_connection_blocked_callback(lambda *_: os._exit(0))
+connection.channel().basic_publish("", "late", b"left")
+while True:
+    connection.process_data_events(1)
+"""
+    subprocess.run([sys.executable, "-W", "ignore", "-c", program], check=True)
+
+
+def a_closed_publisher_locks_nobody_out(s):
+    fill(s).connection.close()
+    api(s, f"/vhost-limits/{SHOP}/max-connections", "PUT", {"value": 1})
+    publish_and_leave(s)
+    consumers = []
+
+    def is_admitted():
+        with suppress(pika.exceptions.AMQPConnectionError):
+            consumers.append(s.open(virtual_host=SHOP))
+        return consumers
+
+    s.until("a consumer gets the place", is_admitted)
+    channel = consumers[0].channel()
+    channel.queue_purge("orders")
+    s.equal([b"left"], s.bodies(channel, "late", 1), "the message of the closed publisher")
+    consumers[0].close()
+    api(s, f"/vhost-limits/{SHOP}/max-connections", "DELETE")
+    s.ok("a blocked publisher that has left frees its place, and its message outlasts a short block")
+
+
 def a_shovel_waits(s):
     channel, source = fill(s), s.open().channel()
     source.queue_declare("outbox", durable=True)
@@ -137,7 +183,9 @@ run(
     traffic_is_not_storage,
     the_block_ends_by_itself,
     expiry_ends_the_block,
+    delayed_messages_count,
     a_shovel_waits,
     operators_see_it,
     it_holds_after_a_crash,
+    a_closed_publisher_locks_nobody_out,
 )

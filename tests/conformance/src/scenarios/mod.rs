@@ -424,6 +424,7 @@ fn by_subject() -> Vec<Case> {
     }
     cases.push(Case {
         environment: &[("TROIKA__LIMITS__MEMORY_BYTES", "134217728")],
+        setup: ServerSetup::Asked,
         ..plain(ProgramLanguage::Python, "amqp_memory_share")
     });
     cases.push(Case {

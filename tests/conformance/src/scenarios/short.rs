@@ -39,6 +39,8 @@ pub const SHORT_RUN: &[&str] = &[
     "never_lose stomp_load",
     // A cluster.
     "cluster keeps the confirmed messages of pika after kills of the leader",
+    // The limits of a virtual host.
+    "amqp_tenants",
     // A bridge.
     "amqp_federation",
     "guide README.md",
