@@ -137,7 +137,7 @@ def forbidden_topic(s, version):
     return words(code, watcher.payloads_until("allowed"))
 
 
-@step("a forbidden will", "135", RABBITMQ)
+@step("a forbidden will", "0", RABBITMQ)
 def forbidden_will(s):
     return Device(s, "mute", login=user(s, "mute", write=""), prepare=lambda it: it.will_set("any", "gone")).code
 

@@ -1,6 +1,13 @@
-"""Mosquitto's `mosquitto_pub`, `mosquitto_sub` and `mosquitto_rr`. `mosquitto_tools=` names their directory."""
+"""Mosquitto's `mosquitto_pub`, `mosquitto_sub` and `mosquitto_rr`, and Mosquitto itself as a bridge.
 
+`mosquitto_tools=` names their directory.
+"""
+
+import os
+import pwd
+import socket
 import subprocess
+import tempfile
 
 from mqtt_steps import ALL, Device, all_steps, step, words
 from scenario import run
@@ -86,6 +93,36 @@ def will(s):
         first = watcher.receive()
         dying.kill()
     return words(first.payload, watcher.receive().payload)
+
+
+@step("Mosquitto as a bridge", "1; 21; on; 0", ["mosquitto"])
+def bridge(s):
+    """Its own clients use a socket file, so it needs no port."""
+    root, name, site = s.args["mosquitto_tools"], s.name("up"), s.name("site")
+    centre, seen = Device(s, "tools-centre"), []
+    centre.subscribe(f"$SYS/broker/connection/{socket.gethostname()}.{name}/state")
+    centre.subscribe(f"{site}/readings/#")
+    centre.publish(f"{site}/commands/lamp", "on", retain=True)
+    with tempfile.TemporaryDirectory() as folder:
+        with open(f"{folder}/edge.conf", "w") as file:
+            file.write(f"user {pwd.getpwuid(os.getuid()).pw_name}\nlistener 0 {folder}/edge\nallow_anonymous true\n"
+                       f"connection {name}\naddress {s.host}:{s.args['mqtt']}\n"
+                       f"topic {site}/readings/# out 1\ntopic {site}/commands/# in 1\n")
+        environment = {"LD_LIBRARY_PATH": f"{root}/libraries:{root}/base"}
+
+        def at_edge(program, *options):
+            command = [f"{root}/usr/bin/mosquitto_{program}", "--unix", f"{folder}/edge", "-q", "1", *options]
+            return subprocess.check_output(command, env=environment, text=True, timeout=ANSWER_S).strip()
+
+        with subprocess.Popen([f"{root}/usr/sbin/mosquitto", "-c", f"{folder}/edge.conf"], env=environment) as edge:
+            try:
+                seen.append(centre.receive().payload)
+                at_edge("pub", "-t", f"{site}/readings/hall", "-m", "21")
+                seen.append(centre.receive().payload)
+                seen.append(at_edge("sub", "-t", f"{site}/commands/#", "-C", "1"))
+            finally:
+                edge.kill()
+    return "; ".join(words(one) for one in [*seen, centre.receive().payload])
 
 
 @step("a wrong password", "Connection error: Bad User Name or Password, exit 134")

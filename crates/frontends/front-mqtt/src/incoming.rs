@@ -19,6 +19,7 @@ use mqtt::{
 
 use crate::connection::MqttConnection;
 use crate::fault::MqttFault;
+use crate::forbidden_topics::check_not_reserved;
 use crate::limits::{KEPT_ITEMS_MAX, TOPIC_BYTES_MAX};
 use crate::outgoing::{MARKS_PER_COMMAND_MAX, bookmark_name, bookmarked_id};
 use crate::router::{PermittedPublish, RoutingOutcome};
@@ -173,6 +174,7 @@ impl MqttConnection {
             Qos::AtMostOnce => {
                 let stored = self.store(&publish, scope);
                 return stored
+                    .or_else(|fault| self.excuse(publish.topic, fault, scope))
                     .map(drop)
                     .or_else(|fault| self.drop_publish(fault, scope));
             }
@@ -189,6 +191,7 @@ impl MqttConnection {
             }
         };
         let (number, stored) = (self.incoming.next_number(), self.store(&publish, scope));
+        let stored = stored.or_else(|fault| self.excuse(publish.topic, fault, scope));
         let answer = self.incoming.push(kind, publish.id, MqttReason::SUCCESS);
         match stored {
             Ok(outcome) => {
@@ -232,6 +235,7 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<RoutingOutcome, MqttFault> {
         check_message(publish)?;
+        check_not_reserved(publish.topic)?;
         let (cx, shared) = (&mut *scope.cx, &mut *scope.shared);
         let key = shared.mapping.key(publish.topic, &mut shared.key);
         let permit = self.rights.permit_mqtt_publish(key, cx)?;
@@ -465,11 +469,6 @@ pub(crate) fn check_message(publish: &MqttPublish<'_>) -> Result<(), MqttFault> 
         return Err(MqttFault::new(
             MqttReason::IMPLEMENTATION_SPECIFIC_ERROR,
             text,
-        ));
-    }
-    if topic.starts_with('$') && matches!(topic.split('/').next(), Some("$SYS" | "$share")) {
-        return Err(MqttFault::forbidden(
-            "clients cannot publish to $SYS and $share",
         ));
     }
     check_length(topic)

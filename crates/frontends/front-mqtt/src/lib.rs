@@ -32,6 +32,7 @@ mod deliver;
 mod directory;
 mod fault;
 mod feeds;
+mod forbidden_topics;
 mod groups;
 mod incoming;
 mod limits;

@@ -188,6 +188,12 @@ impl MqttConnection {
         let bytes_max = u32::try_from(shared.settings.packet_bytes_max()).unwrap_or(u32::MAX);
         self.decoder.packet_bytes_max = bytes_max.min(mqtt::PACKET_BYTES_MAX);
         self.check_connack_fits(&shared.settings)?;
+        if let Some(mut hello) = self.hello.take() {
+            hello
+                .will
+                .take_if(|it| !self.may_keep_will(it.will().topic, scope));
+            self.hello = Some(hello);
+        }
         self.check_admission(scope)?;
 
         self.phase = MqttPhase::Queued;
@@ -538,8 +544,8 @@ fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(
         return Err(MqttFault::new(MqttReason::BAD_AUTHENTICATION_METHOD, text));
     }
     let may_be_empty = match connect.version {
-        MqttVersion::V31 => false,
-        MqttVersion::V311 => connect.clean_start,
+        // 3.1 demands an id, but RabbitMQ does not.
+        MqttVersion::V31 | MqttVersion::V311 => connect.clean_start,
         MqttVersion::V5 => true,
     };
     let bytes_min = usize::from(!may_be_empty);

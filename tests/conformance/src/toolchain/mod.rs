@@ -72,8 +72,11 @@ const SLAPD: &str = r#"needed=$(apt-cache depends --recurse --important slapd)
 unpack slapd $(echo "$needed" | grep -E '^lib(ldap-?[0-9]|ltdl|sasl2-2|wrap|nsl|tirpc[0-9])')
 ln -s usr/lib/*-linux-* libraries
 ln -s lib/*-linux-* base"#;
-const MOSQUITTO_TOOLS: &str = "unpack mosquitto-clients libmosquitto1 libcjson1
-ln -s usr/lib/*-linux-* libraries";
+/// Like keepalived, it has `libraries` and `base`.
+const MOSQUITTO_TOOLS: &str = r#"needed=$(apt-cache depends --recurse --important mosquitto)
+unpack mosquitto mosquitto-clients $(echo "$needed" | grep -E '^lib(mosquitto|cjson|dlt|wrap|nsl|tirpc[0-9])')
+ln -s usr/lib/*-linux-* libraries
+ln -s lib/*-linux-* base"#;
 const FAKETIME: &str = "unpack libfaketime
 ln -s usr/lib/*/faketime/libfaketimeMT.so.1 libfaketime.so";
 /// Erlang's launchers have the path of its files. They take it from a variable instead.
@@ -166,7 +169,7 @@ pub enum ScenarioNeed {
     Rabbitmq,
     /// The files of Debian's package `haproxy`.
     Haproxy,
-    /// The files of Debian's package `mosquitto-clients`, and its `libraries`.
+    /// The files of Debian's packages `mosquitto` and `mosquitto-clients`, and their `libraries`.
     MosquittoTools,
     /// The files of Debian's package `slapd`, the server of OpenLDAP.
     Slapd,

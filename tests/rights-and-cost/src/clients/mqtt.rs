@@ -99,6 +99,8 @@ impl MqttActor {
         if let Some((key, body)) = will {
             let to = vec![Named::Topic(key)];
             attempt = attempt.sends(body, to).with([Nature::LeavesWill]);
+            // A forbidden will is dropped, and its client is admitted. The judge sees if it arrives anywhere.
+            attempt.needs.clear();
         }
         (actor, attempt)
     }

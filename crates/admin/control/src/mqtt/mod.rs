@@ -149,16 +149,15 @@ pub(crate) fn connection_fields(client: &MqttClientReport) -> MqttConnectionFiel
 /// Refuses what no client could publish to.
 pub(crate) fn check_topic(topic: &str) -> Result<(), ControlError> {
     let bytes_max = broker::retained::KEY_BYTES_MAX;
-    let is_reserved = matches!(topic.split('/').next(), Some("$SYS" | "$share"));
     if topic.is_empty()
         || topic.len() > bytes_max
         || topic.contains(['+', '#'])
         || mqtt::has_disallowed(topic)
-        || is_reserved
+        || formats::mqtt::topics::is_reserved(topic, '/')
     {
         return Err(ControlError::Invalid(format!(
             "a topic has 1 to {bytes_max} bytes, no wildcard or control character, \
-             and does not begin with $SYS or $share"
+             and does not begin with $SYS/broker or $share"
         )));
     }
     Ok(())

@@ -5,6 +5,16 @@ use mqtt::{filter_matches, levels_match};
 /// Replaces what a topic must not contain, and an empty key.
 const PLACEHOLDER: char = '_';
 
+/// Whether no client may publish to a topic, or to a key, with this separator of levels. The server has its statistics
+/// below `$SYS/broker`, but Mosquitto's bridges report their state below `$SYS/broker/connection`.
+pub fn is_reserved(name: &str, separator: char) -> bool {
+    let mut levels = name.split(separator);
+    match levels.next() {
+        Some("$SYS") => levels.next() == Some("broker") && levels.next() != Some("connection"),
+        first => first == Some("$share"),
+    }
+}
+
 /// In both mappings, `/` becomes `.`, and `+` and `*` change places, so that a `*` in a filter is no wildcard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TopicMapping {

@@ -58,10 +58,10 @@ fn topic_permissions_decide_about_filters_messages_and_wills() {
     let node = &mut harness();
     grant(node, "guest", ".*");
     grant_topics(node, r"^{client_id}\.");
-    assert_eq!(
-        MqttPeer::connect(node, by("guest", with_will("b/x", clean("a")))).1,
-        "connack 0x87; closed"
-    );
+    let mut watcher = MqttPeer::subscriber(node, clean("w"), "b/x", 0);
+    let first = MqttPeer::open(node, by("guest", with_will("b/x", clean("a"))));
+    node.disconnect(first.session);
+    assert_eq!(watcher.read(node), "");
     let mut peer = MqttPeer::open(node, by("guest", with_will("a/x", clean("a"))));
     let filters = [
         ("a/#", 0),

@@ -33,7 +33,13 @@ fn a_refusal_has_the_code_of_its_version() {
     let old = |client_id| MqttConnect::new(MqttVersion::V311, client_id);
     let (user, password) = (Some("guest"), Some(&b"wrong"[..]));
     for (connect, code) in [
-        (MqttConnect::new(MqttVersion::V31, ""), "0x85"),
+        (
+            MqttConnect {
+                clean_start: false,
+                ..MqttConnect::new(MqttVersion::V31, "")
+            },
+            "0x85",
+        ),
         (
             MqttConnect {
                 clean_start: false,

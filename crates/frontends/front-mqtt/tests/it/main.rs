@@ -1,6 +1,7 @@
 //! Conversations with the MQTT front end. `statements.txt` says which test proves which normative statement.
 
 mod access;
+mod bridges;
 mod connecting;
 mod costs;
 mod exactly_once;

@@ -117,12 +117,7 @@ fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
     });
     let long = "x".repeat(4097);
     let mut peer = MqttPeer::open(node, lasting("a"));
-    for (topic, code) in [
-        ("$SYS/a", "0x87"),
-        ("$share/g/a", "0x87"),
-        (&long, "0x90"),
-        ("full", "0x97"),
-    ] {
+    for (topic, code) in [("$share/g/a", "0x87"), (&long, "0x90"), ("full", "0x97")] {
         assert_eq!(
             peer.publish(node, topic, "x", 1),
             format!("puback #1 {code}")
@@ -146,12 +141,15 @@ fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
                 ..clean("b")
             },
         );
-        assert_eq!(peer.publish(node, "$SYS/a", "x", 1), "puback #1 0x87");
+        assert_eq!(
+            peer.publish(node, "$SYS/broker/a", "x", 1),
+            "puback #1 0x87"
+        );
         assert_eq!(peer.properties, ["[]"]);
     }
     node.take_log_lines();
     node.advance_time(10_000);
-    assert_eq!(peer.publish(node, "$SYS/a", "x", 0), "");
+    assert_eq!(peer.publish(node, "$SYS/broker/a", "x", 0), "");
     assert!(node.take_log_lines()[0].contains("QoS 0 is dropped"));
 }
 
@@ -176,7 +174,10 @@ fn dup_neither_hides_a_message_nor_is_passed_on() {
 fn a_refused_identifier_names_a_new_message() {
     let node = &mut harness();
     let mut peer = MqttPeer::subscriber(node, clean("a"), "a", 0);
-    assert_eq!(peer.publish(node, "$SYS/a", "x", 2), "pubrec #1 0x87");
+    assert_eq!(
+        peer.publish(node, "$SYS/broker/a", "x", 2),
+        "pubrec #1 0x87"
+    );
     assert_eq!(peer.publish(node, "a", "x", 2), "pubrec #1; publish a=x");
 }
 

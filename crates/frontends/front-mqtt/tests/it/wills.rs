@@ -105,12 +105,6 @@ fn a_will_is_a_message_whose_expiry_begins_when_it_is_published() {
         shown.contains("MessageExpiry(8)") && shown.contains(r#"User("b", "1"), User("a", "2")"#),
         "{shown}"
     );
-
-    connect.will = connect.will.map(|will| MqttWill {
-        topic: "$SYS/a",
-        ..will
-    });
-    assert_eq!(MqttPeer::connect(node, connect).1, "connack 0x87; closed");
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn an_operator_sees_and_deletes_sessions_and_subscriptions() {
     assert_eq!(device.message(), "v1.0/a 2 false one");
     for wrong in [
         "mqtt://a/#",
-        "mqtt://$SYS/a",
+        "mqtt://$SYS/broker/a",
         "mqtt://a k",
         "mqtt://a\u{1}",
         "mqtt://a -H name=a\u{1}",
