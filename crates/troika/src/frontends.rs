@@ -3,7 +3,7 @@
 use api::node::NodeIdentity;
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
-use config::{AmqpConfig, ListenerName, ListenersConfig, MqttConfig, ServerConfig, TlsConfig};
+use config::{InterceptorMode, ListenerName, ListenersConfig, MqttConfig, ServerConfig, TlsConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
@@ -14,6 +14,7 @@ use front_stream::{StreamFrontend, StreamSettings};
 use gateway::frontend::{Frontend, FrontendKind, Protocol, StompDialect};
 use gateway::frontends::Frontends;
 use gateway::resume::ConversationTracker;
+use gateway::{Interceptors, SenderValue};
 use jms::SharedJms;
 use server::net::tls::client_name::client_name;
 use server::net::websocket::WebSocketBinding;
@@ -52,7 +53,7 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
         },
         FrontendKind::Amqp10 => FrontendSpec {
             create: |it, jms| {
-                Amqp10Frontend::new(amqp10_settings(&it.config.amqp, it.node), jms.clone()).boxed()
+                Amqp10Frontend::new(amqp10_settings(it.config, it.node), jms.clone()).boxed()
             },
             vhost: Some(|listeners| &listeners.openwire_vhost),
         },
@@ -156,12 +157,29 @@ fn amqp_settings(config: &ServerConfig, node: &NodeIdentity) -> AmqpSettings {
         amqp: config.amqp.clone(),
         node_name: node.name.clone(),
         jms_vhost: config.listeners.openwire_vhost.clone(),
+        interceptors: interceptors(config, node),
     }
 }
 
-fn amqp10_settings(config: &AmqpConfig, node: &NodeIdentity) -> Amqp10Settings {
+fn interceptors(config: &ServerConfig, node: &NodeIdentity) -> Interceptors {
+    let sender_value = |mode| match mode {
+        InterceptorMode::Off => None,
+        InterceptorMode::Add => Some(SenderValue::Kept),
+        InterceptorMode::Overwrite => Some(SenderValue::Overwritten),
+    };
+    let table = &config.interceptors;
+    Interceptors {
+        timestamp: sender_value(table.timestamp),
+        routing_node: sender_value(table.routing_node).map(|own| (own, node.name.as_str().into())),
+        mqtt_client_id: table.mqtt_client_id,
+        sent_time: table.sent_time,
+    }
+}
+
+fn amqp10_settings(config: &ServerConfig, node: &NodeIdentity) -> Amqp10Settings {
     Amqp10Settings {
-        amqp: config.clone(),
+        amqp: config.amqp.clone(),
+        interceptors: interceptors(config, node),
         node_name: node.name.clone(),
         ..Amqp10Settings::default()
     }
@@ -172,6 +190,7 @@ fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
         mqtt: config.mqtt.clone(),
         node_name: node.name.clone(),
         jms_vhost: config.listeners.openwire_vhost.clone(),
+        interceptors: interceptors(config, node),
         max_message_size: config.amqp.max_message_size,
     }
 }
@@ -303,7 +322,7 @@ mod tests {
             AmqpSettings::default()
         );
         assert_eq!(
-            amqp10_settings(&AmqpConfig::default(), &NodeIdentity::single()),
+            amqp10_settings(&ServerConfig::default(), &NodeIdentity::single()),
             Amqp10Settings::default()
         );
         assert_eq!(

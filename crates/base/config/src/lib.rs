@@ -76,9 +76,9 @@ pub use password_rule::PasswordRule;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use replication::{NEEDS_SECRET, ReplicationConfig, ReplicationRole};
 pub use settings::{
-    AmqpConfig, CertLoginFrom, CertLoginSanType, DelayLevels, MqttConfig, NameServerTls,
-    OpenwireConfig, RABBITMQ_VERSION, RocketmqConfig, StompConfig, StorePassword, StreamConfig,
-    networks,
+    AmqpConfig, CertLoginFrom, CertLoginSanType, DelayLevels, InterceptorConfig, InterceptorMode,
+    MqttConfig, NameServerTls, OpenwireConfig, RABBITMQ_VERSION, RocketmqConfig, StompConfig,
+    StorePassword, StreamConfig, networks,
 };
 pub use shared_store::SharedStore;
 pub use sources::ConfigSources;
@@ -123,6 +123,7 @@ section! {
         stomp: StompConfig;
         mqtt: MqttConfig;
         stream: StreamConfig;
+        interceptors: InterceptorConfig;
         activemq: activemq::ActivemqConfig, shared;
         rocketmq: RocketmqConfig, shared;
         replication: ReplicationConfig;

@@ -107,6 +107,7 @@ fn every_listed_key_is_read() {
             "listeners.web_origins" | "listeners.allowed_origins" | "mqtt.allowed_origins" => {
                 Value::String("https://shop.example".into())
             }
+            "interceptors.timestamp" | "interceptors.routing_node" => Value::String("add".into()),
             "tls.versions" => Value::String("1.3".into()),
             "tls.ciphers" => Value::String("TLS_AES_256_GCM_SHA384".into()),
             "http.disabled" => Value::String("api_reference".into()),

@@ -23,6 +23,7 @@ pub mod list;
 pub mod networks;
 
 mod amqp;
+mod interceptors;
 mod mqtt;
 pub mod openwire;
 pub mod rocketmq;
@@ -31,6 +32,7 @@ mod stream;
 
 pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
 pub use credentials::{CertLoginFrom, CertLoginSanType, StorePassword};
+pub use interceptors::{InterceptorConfig, InterceptorMode};
 pub use key::{Key, Kind};
 pub use mqtt::MqttConfig;
 pub use openwire::OpenwireConfig;

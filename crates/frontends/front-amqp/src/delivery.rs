@@ -4,6 +4,7 @@ use amqp::{ChannelNumber, DeliveryTag, Method, encode};
 use broker::bytes::Undecodable;
 use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
 use broker::event::Delivery;
+use broker::id::Millis;
 use broker::record::Record;
 use broker::shared_bytes::SharedBytes;
 use formats::amqp::rendering::{self, AddedHeaders};
@@ -15,13 +16,21 @@ use crate::unsettled::UnsettledDelivery;
 
 const VALIDATED: &str = "a stored record was validated when it was published";
 
+impl AmqpScope<'_, '_> {
+    /// `None` unless an interceptor adds the time to deliveries.
+    #[inline]
+    pub fn sent_time(&self) -> Option<Millis> {
+        (self.shared.settings.interceptors.sent_time).then(|| self.cx.system_now())
+    }
+}
+
 impl AmqpConnection {
     pub fn deliver(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
         let (frame_max, records) = (self.tuning.frame_max, scope.cx.records);
-        let mut large = None;
+        let (mut large, sent) = (None, scope.sent_time());
         let conversion = scope.cx.conversion(delivery);
         self.deliver_as(delivery, scope, |consumer, tag, record, out| {
-            let added = AddedHeaders::of(delivery, consumer.queue_type);
+            let added = AddedHeaders::of(delivery, consumer.queue_type).sent_at(sent);
             let channel = ChannelNumber(consumer.channel);
             rendering::with_shared(record, added, conversion, |properties, body| {
                 encode::encode_deliver(
@@ -164,7 +173,8 @@ impl AmqpConnection {
             message_count: u32::try_from(ready).unwrap_or(u32::MAX),
         };
         let frame_max = self.tuning.frame_max;
-        let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
+        let added =
+            AddedHeaders::of_returns(delivery, scope.cx.topology).sent_at(scope.sent_time());
         let channel = ChannelNumber(number);
         let conversion = scope.cx.conversion(delivery);
         rendering::with_shared(&record, added, conversion, |properties, body| {

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use amqp::{BasicProperties, ChannelNumber, Content, Method, ReplyCode, TableRef, encode};
+use amqp::{
+    BasicProperties, ChannelNumber, Content, Method, PropertiesRef, ReplyCode, TableRef, encode,
+};
 use broker::command_batch::{Destination, IfDeleted, MessageCopies, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
@@ -116,7 +118,14 @@ impl AmqpConnection {
             None => (self.target(number, exchange, scope)?, None),
             Some((address, permit)) => (address, Some(permit)),
         };
-        let properties = content.properties.to_properties();
+        let interceptors = &scope.shared.settings.interceptors;
+        let stamped;
+        let mut sent = content.properties;
+        if interceptors.stamps_all() {
+            stamped = interceptors.stamp_amqp(sent, scope.cx.system_now());
+            sent = stamped.as_deref().map_or(sent, PropertiesRef::trusted);
+        }
+        let properties = sent.to_properties();
         let reply_queue = self.reply_queue_of(number, &properties)?;
         let expires = properties
             .expiration
@@ -125,7 +134,7 @@ impl AmqpConnection {
         let extra = properties.headers.map(ExtraKeys::of).transpose()?;
         let extra = extra.unwrap_or_default();
         let raw = match &reply_queue {
-            None if !extra.has_bcc => Cow::Borrowed(content.properties.as_bytes()),
+            None if !extra.has_bcc => Cow::Borrowed(sent.as_bytes()),
             _ => Cow::Owned(visible_properties(
                 &properties,
                 &extra,
@@ -149,7 +158,7 @@ impl AmqpConnection {
         if let Some(claimed) = properties.user_id {
             self.client.check_user_id(claimed, scope.cx.topology)?;
         }
-        let view = AmqpView::new(content.properties, &envelope);
+        let view = AmqpView::new(sent, &envelope);
         if let Some(header) = &address.spec.delay_property {
             check_delay(header, &view)?;
         }

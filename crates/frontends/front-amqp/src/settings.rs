@@ -4,6 +4,7 @@ use amqp::tune::TuneOffer;
 use amqp::{FrameMax, Table};
 use broker::topology::Topology;
 use declarations::rabbitmq::parameter::cluster_name;
+use gateway::Interceptors;
 use gateway::frontend::TlsIdentity;
 use gateway::sasl::suits;
 use settings::AmqpConfig;
@@ -35,6 +36,7 @@ pub struct AmqpSettings {
     pub node_name: String,
     /// The virtual host of JMS clients. A STOMP client without a user enters only this one and its default one.
     pub jms_vhost: String,
+    pub interceptors: Interceptors,
 }
 
 impl Default for AmqpSettings {
@@ -43,6 +45,7 @@ impl Default for AmqpSettings {
             amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
             jms_vhost: "/".into(),
+            interceptors: Interceptors::default(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Settings of the AMQP 1.0 front end, and its limits.
 
+use gateway::Interceptors;
 use settings::AmqpConfig;
 
 /// A user's share of the links of all connections.
@@ -27,6 +28,7 @@ pub struct Amqp10Settings {
     pub amqp: AmqpConfig,
     /// Also the server's container id.
     pub node_name: String,
+    pub interceptors: Interceptors,
     /// Links per connection.
     pub links_max: usize,
     /// A user's share of the unfinished messages of all connections, unless a single message may be larger.
@@ -38,6 +40,7 @@ impl Default for Amqp10Settings {
         Amqp10Settings {
             amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
+            interceptors: Interceptors::default(),
             links_max: 10_000,
             user_unfinished_bytes_max: 1 << 30,
         }

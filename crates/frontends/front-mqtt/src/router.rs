@@ -7,15 +7,17 @@ use broker::topology::{Address, Overflow, Topology};
 use formats::mqtt::stored::ReceivedMqtt;
 use formats::mqtt::topics::TopicMapping;
 use formats::partition::{Order, tag_hash};
+use gateway::Interceptors;
 use gateway::frontend::Context;
 use gateway::guard::{PermittedExtras, SendPermit};
 use gateway::routing::Routing;
-use mqtt::MqttPublish;
+use mqtt::{MqttProperties, MqttPublish};
 
 #[derive(Default)]
 pub(crate) struct MqttRouter {
     pub routing: Routing,
     pub producers: ProducerCounters,
+    interceptors: Interceptors,
     /// The stored head of the current message; kept to reuse its memory.
     head: Vec<u8>,
 }
@@ -39,6 +41,13 @@ pub(crate) struct RoutingOutcome {
 }
 
 impl MqttRouter {
+    pub fn new(interceptors: Interceptors) -> MqttRouter {
+        MqttRouter {
+            interceptors,
+            ..MqttRouter::default()
+        }
+    }
+
     #[inline]
     pub fn publish(
         &mut self,
@@ -47,8 +56,22 @@ impl MqttRouter {
         message: PermittedPublish<'_>,
         cx: &mut Context<'_>,
     ) -> RoutingOutcome {
+        let (properties, stamped);
+        let mut stored = message.publish;
+        if self.interceptors.stamps_mqtt() {
+            properties = (self.interceptors).stamp_mqtt(
+                stored.properties,
+                message.client_id,
+                cx.system_now(),
+            );
+            stamped = MqttPublish {
+                properties: MqttProperties::trusted(&properties),
+                ..*stored
+            };
+            stored = &stamped;
+        }
         let received = ReceivedMqtt::new(
-            message.publish,
+            stored,
             message.client_id,
             message.mapping,
             &exchange.spec.name,

@@ -1,5 +1,6 @@
 //! What an operator can set. The configuration has checked all values.
 
+use gateway::Interceptors;
 use settings::{AmqpConfig, MqttConfig};
 
 /// The settings of the MQTT front end.
@@ -12,6 +13,7 @@ pub struct MqttSettings {
     pub jms_vhost: String,
     /// The value of `amqp.max_message_size`.
     pub max_message_size: u64,
+    pub interceptors: Interceptors,
 }
 
 impl Default for MqttSettings {
@@ -21,6 +23,7 @@ impl Default for MqttSettings {
             node_name: "rabbit@localhost".into(),
             jms_vhost: "/".into(),
             max_message_size: AmqpConfig::USUAL_MESSAGE_BYTES,
+            interceptors: Interceptors::default(),
         }
     }
 }

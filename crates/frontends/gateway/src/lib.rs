@@ -50,3 +50,6 @@ pub mod sender;
 pub mod serving;
 pub mod shell;
 pub mod stream_report;
+
+/// A part of the settings of several front ends.
+pub use formats::interceptors::{Interceptors, SenderValue};

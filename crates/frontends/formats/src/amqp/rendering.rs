@@ -14,7 +14,7 @@ use amqp::{
     TableRef,
 };
 use broker::event::Delivery;
-use broker::id::Position;
+use broker::id::{Millis, Position};
 use broker::record::{Death, DeathReason, Envelope, Record};
 use broker::shard_state::ReleaseCounts;
 use broker::topology::{QueueType, Topology};
@@ -24,6 +24,7 @@ use crate::conversions::{Conversion, ConvertedForm};
 use crate::convert::to_amqp::AmqpMessage;
 use crate::convert::vouched::{ACQUIRED_COUNT, DELIVERY_COUNT};
 use crate::convert::{self, amqp10_to_amqp, from_mqtt};
+use crate::interceptors::SENT_TIME;
 use crate::language::StoredLanguage;
 
 /// The header with the offset of a message in its stream.
@@ -42,6 +43,8 @@ pub struct AddedHeaders {
     pub returns: ReleaseCounts,
     /// Consumers of such a queue rely on its counts, so those of the publisher are removed.
     pub is_counted: bool,
+    /// The time of the delivery, if an [interceptor](crate::interceptors) adds it.
+    pub sent: Option<Millis>,
 }
 
 impl AddedHeaders {
@@ -51,7 +54,13 @@ impl AddedHeaders {
             offset: (queue_type == QueueType::Stream).then_some(delivery.position),
             returns: delivery.counts,
             is_counted: queue_type == QueueType::Quorum,
+            sent: None,
         }
+    }
+
+    #[inline]
+    pub fn sent_at(self, sent: Option<Millis>) -> Self {
+        AddedHeaders { sent, ..self }
     }
 
     /// For a fetched or traced message, which shows no offset.
@@ -75,7 +84,10 @@ impl AddedHeaders {
             let headers = PropertiesRef::trusted(raw).headers();
             headers.is_some_and(|table| table.entries().any(|(name, _)| is_count(name)))
         };
-        self.offset.is_none() && self.returns.releases == 0 && !(self.is_counted && claims_count())
+        self.offset.is_none()
+            && self.sent.is_none()
+            && self.returns.releases == 0
+            && !(self.is_counted && claims_count())
     }
 }
 
@@ -254,6 +266,9 @@ fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<V
     if let Some(offset) = added.offset {
         headers.set(STREAM_OFFSET, AmqpValueRef::I64(offset.0.cast_signed()));
         properties.delivery_mode.get_or_insert(TRANSIENT);
+    }
+    if let Some(sent) = added.sent {
+        headers.set(SENT_TIME, AmqpValueRef::I64(sent.0.cast_signed()));
     }
     let deaths;
     if !envelope.deaths.is_empty() {

@@ -32,6 +32,7 @@ use crate::amqp10::annotations::{
 };
 use crate::amqp10::chunks::{added_filter_value, scan_vouched};
 use crate::amqp10::ids::{urn, uuid_text};
+use crate::interceptors::{RECEIVED_TIME, TIMESTAMP_IN_MS, received_time};
 use crate::language::StoredLanguage;
 use crate::trace_context::carrying;
 
@@ -47,8 +48,15 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
         headers.add(name, Value::String(text));
     }
     let is_written = |name| context.is_some_and(|it| carrying::has_field(&it, name));
+    let mut received = None;
     for (name, value) in message.message_annotations {
         match name.as_str() {
+            Some(RECEIVED_TIME) if received.is_none() && matches!(value, Value::Timestamp(0..)) => {
+                received = received_time(message.message_annotations);
+                if let Some(at) = received {
+                    headers.add(TIMESTAMP_IN_MS, Value::Long(at.0.cast_signed()));
+                }
+            }
             Some(JMS_TYPE) => return None,
             Some(BASIC_TYPE) => kind = value.as_str(),
             name => name
@@ -94,7 +102,9 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
         reply_to: headers.field("x-reply-to", reply_to.as_deref()),
         expiration: expiration.as_deref().map(str::as_bytes),
         message_id: message_id.as_deref().map(str::as_bytes),
-        timestamp: from_amqp10::creation_time(&message).map(|at| at.0 / 1000),
+        timestamp: from_amqp10::creation_time(&message)
+            .or(received)
+            .map(|at| at.0 / 1000),
         kind,
         user_id: headers.field("x-user-id", user.filter(|user| !user.is_empty())),
         app_id: headers.field("x-app-id", fields.group_id),
@@ -104,6 +114,7 @@ pub(crate) fn write<'r>(record: &Record<'r>) -> Option<AmqpMessage<'r>> {
         match name.as_str() {
             Some(name) if VouchedName::is_claim_in(StoredLanguage::Amqp, name) => {}
             Some(name) if is_written(name) => {}
+            Some(TIMESTAMP_IN_MS) if received.is_some() => {}
             Some(name) => headers.add(name, value),
             None => headers.dropped += 1,
         }
@@ -143,6 +154,14 @@ pub(crate) fn common_form<'r>(record: &Record<'r>) -> PortableMessage<'r> {
     let headers = annotations
         .filter_map(|(name, value)| Some((Value::String(header_name(name.as_str()?)?), value)));
     from_amqp10::add_properties(headers, &mut portable);
+    if let Some(at) = received_time(message.message_annotations) {
+        (portable.properties).retain(|(name, _)| name != RECEIVED_TIME && name != TIMESTAMP_IN_MS);
+        (portable.properties).push((
+            TIMESTAMP_IN_MS.into(),
+            super::PortableValue::Long(at.0.cast_signed()),
+        ));
+        portable.timestamp.get_or_insert(at);
+    }
     portable
 }
 

@@ -8,6 +8,7 @@
 //! | correlation data | correlation id: a plain text, else `ID:AMQP_BINARY:` and hex digits | correlation-id if it is a short text, else the header `x-correlation-id` |
 //! | response topic | reply to a topic, or to a key of another exchange | header `x-reply-to-topic` |
 //! | user properties `JMSXGroupID`, `KEYS` | group, keys | |
+//! | user property `x-opt-rabbitmq-received-time` | timestamp, and the number `timestamp_in_ms` | |
 //! | other user properties | properties, as texts; of equal names the first | |
 //!
 //! Lost: the retain flag, the payload format indicator, and the client id.
@@ -16,6 +17,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use amqp::error::SHORT_STRING_MAX;
+use broker::id::Millis;
 use broker::record::Record;
 
 use super::from_amqp::{GROUP, KEYS, LONG_CORRELATION_ID};
@@ -24,6 +26,7 @@ use super::to_amqp::{self, AmqpMessage};
 use super::to_openwire::DROPPED;
 use super::{PortableBody, PortableMessage, PortableValue};
 use crate::amqp10::ids::{JMS_BINARY, jms_text};
+use crate::interceptors::{RECEIVED_TIME, TIMESTAMP_IN_MS};
 use crate::mqtt::stored::StoredMqtt;
 use crate::trace_context::carrying;
 
@@ -57,6 +60,16 @@ fn of_stored<'a>(message: &StoredMqtt<'a>, record: &Record<'a>) -> PortableMessa
         match name {
             _ if !seen.insert(name) => {}
             MQTT_QOS => {}
+            RECEIVED_TIME if value.parse::<u64>().is_ok() => {
+                let ms: u64 = value.parse().unwrap_or_default();
+                portable.timestamp = Some(Millis(ms));
+                if seen.insert(TIMESTAMP_IN_MS) {
+                    (portable.properties).push((
+                        TIMESTAMP_IN_MS.into(),
+                        PortableValue::Long(ms.cast_signed()),
+                    ));
+                }
+            }
             GROUP => portable.group = Some(value.into()),
             KEYS => portable.keys = Some(value.into()),
             _ => (portable.properties).push((name.into(), PortableValue::Text(value.into()))),

@@ -187,6 +187,10 @@ impl StoredJmsMessage {
             message_id: Some(id),
             ..with_content(frame)?
         };
+        let interceptors = &scope.shared.settings.interceptors;
+        if interceptors.stamps_all() {
+            interceptors.stamp_openwire(&mut message, scope.cx.system_now());
+        }
         let jms = scope.shared.jms.state();
         if sender.is_announced {
             let plugins = &jms.settings.plugins;

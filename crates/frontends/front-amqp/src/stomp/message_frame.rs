@@ -109,7 +109,7 @@ impl StompAdapter {
     ) {
         self.liveness.count_output(scope.cx);
         let conversion = scope.cx.conversion(delivery);
-        let (records, mut large) = (scope.cx.records, None);
+        let (records, mut large, sent_time) = (scope.cx.records, None, scope.sent_time());
         conn.deliver_as(delivery, scope, |consumer, delivery_tag, record, out| {
             let Some((_, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
                 return;
@@ -133,7 +133,7 @@ impl StompAdapter {
             {
                 frame.header("ack", &name);
             }
-            let added = AddedHeaders::of(delivery, consumer.queue_type);
+            let added = AddedHeaders::of(delivery, consumer.queue_type).sent_at(sent_time);
             write_content(
                 (record, conversion),
                 added,

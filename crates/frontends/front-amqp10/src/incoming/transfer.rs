@@ -47,8 +47,8 @@ impl Amqp10Session {
         if scope.shell.alarms(scope.cx).any() && !node.takes_more(scope) {
             scope.client.bytes_during_alarm += payload.len();
         }
-        let (joined, upload);
-        let message = match link.add_frame(transfer, payload, scope) {
+        let (joined, upload, stamped);
+        let mut message = match link.add_frame(transfer, payload, scope) {
             Ok(TransferStage::Whole(receipt)) => ArrivedMessage {
                 receipt,
                 transaction: transaction_of(transfer),
@@ -81,6 +81,11 @@ impl Amqp10Session {
                 return Ok(());
             }
         };
+        let interceptors = &scope.shared.settings.interceptors;
+        if interceptors.stamps_all() {
+            stamped = interceptors.stamp_amqp10(message.payload, scope.cx.system_now());
+            message.payload = stamped.as_deref().unwrap_or(message.payload);
+        }
         let received = node.receive(&message, self, scope);
         if let Ok(TransferVerdict::Rejected(error)) | Err(error) = &received {
             transactions::send_failed(message.transaction, error, scope);

@@ -43,8 +43,14 @@ impl Amqp10Session {
             self.stale_credit.push(handle);
             return scope.client.accepted.add(delivery.queue, delivery.position);
         }
+        let (interceptors, earlier) = (
+            &scope.shared.settings.interceptors,
+            annotations.as_deref().unwrap_or_default(),
+        );
+        let stamped = (interceptors.has_any())
+            .then(|| interceptors.amqp10_annotations(&record, earlier, scope.cx.system_now()));
         let mut described = Amqp10Delivery {
-            annotations: annotations.as_deref().unwrap_or_default(),
+            annotations: stamped.as_deref().unwrap_or(earlier),
             ..link.node.describe(delivery, &record)
         };
         // The source of a link with several queues is a pattern or a list.

@@ -7,6 +7,7 @@ mod fuzz_corpus;
 mod management;
 mod observation;
 mod queues;
+mod rabbitmq_keys;
 mod rabbitmq_sources;
 mod receiving;
 mod sending;

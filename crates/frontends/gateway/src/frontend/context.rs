@@ -65,6 +65,12 @@ impl<'a> Context<'a> {
         self.clocks.to_steady(self.now)
     }
 
+    /// The time of this turn on the system's clock, which clients compare with their own.
+    #[inline]
+    pub fn system_now(&self) -> Millis {
+        Millis(self.now.0.saturating_sub(self.ahead_ms))
+    }
+
     /// Whether this call has used its share of [work](broker::work). [`Input`](crate::shell::Input) asks for the frames
     /// of a socket. A front end asks itself only if it works through something that it has kept.
     #[inline]

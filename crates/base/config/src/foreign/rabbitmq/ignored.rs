@@ -115,15 +115,15 @@ const OMITTED: &ReasonedKeys = &[
         "mqtt.sparkplug",
     ),
     (
-        "Troika adds no client id to a message",
-        "mqtt.message_interceptors",
+        "Troika reads interceptors only from the keys of rabbitmq.conf; set them there, or in [interceptors]",
+        "message_interceptors incoming_message_interceptors mqtt.message_interceptors",
     ),
 ];
 
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "amqp10_client message_interceptors channel_interceptor tracing aws",
+        "amqp10_client channel_interceptor tracing aws",
     ),
     (
         "Troika chooses this for its shovels and federation links itself",

@@ -3,6 +3,7 @@
 mod access;
 mod formation;
 mod http;
+mod interceptors;
 mod ldap;
 mod limits;
 mod listeners;
@@ -234,6 +235,9 @@ impl<'a> ConfTranslator<'a> {
             ["management", name, ..] if name.starts_with("oauth_") => self.take_sign_on(line),
             ["management" | "prometheus", _, ..] => self.take_http(line),
             ["stomp" | "web_stomp", _, ..] => self.take_stomp_safeguard(line),
+            ["message_interceptors", _, ..] | ["mqtt", "message_interceptors", _] => {
+                self.take_interceptor(line)
+            }
             ["mqtt" | "web_mqtt", _, ..] => self.take_mqtt(line),
             ["stream", _, ..] => self.take_stream(line),
             ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),

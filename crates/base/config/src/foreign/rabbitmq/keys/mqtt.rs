@@ -97,11 +97,7 @@ impl<'a> ConfTranslator<'a> {
             ["mqtt", "retained_message_store"] => {
                 self.set("mqtt.retain_available", !value.ends_with("_noop"), line)
             }
-            ["mqtt", "sparkplug"]
-            | ["mqtt", "message_interceptors", ..]
-            | [_, "proxy_protocol"]
-                if is_on(value) == Ok(false) =>
-            {
+            ["mqtt", "sparkplug"] | [_, "proxy_protocol"] if is_on(value) == Ok(false) => {
                 as_it_is("Troika has it off, too")
             }
             ["mqtt", "ssl_cert_client_id_from"] => {

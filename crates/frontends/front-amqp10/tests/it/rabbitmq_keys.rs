@@ -1,0 +1,43 @@
+//! Settings that come from `rabbitmq.conf`, and that an application notices.
+
+use amqp10::{Message, Value};
+use front_amqp10::Amqp10Settings;
+use gateway::{Interceptors, SenderValue};
+use testbed::amqp10_client::{Amqp10Peer, credit, node_with, receiver, sender};
+
+#[test]
+fn interceptors_annotate_a_message() {
+    let node = &mut node_with(Amqp10Settings {
+        interceptors: Interceptors {
+            timestamp: Some(SenderValue::Overwritten),
+            routing_node: Some((SenderValue::Kept, "rabbit@a".into())),
+            mqtt_client_id: false,
+            sent_time: true,
+        },
+        ..Amqp10Settings::default()
+    });
+    let mut peer = Amqp10Peer::open(node);
+    peer.attach(node, sender(0, "/queues/q"));
+    let arrival = node.now().0.cast_signed();
+    peer.publish(node, 0, &["a"]);
+    node.advance_time(5_000);
+    peer.attach(node, receiver(1, "/queues/q"));
+    let departure = node.now().0.cast_signed();
+    peer.flow(node, credit(1, 0, 1));
+    let message = Message::scan(&peer.messages[0]).unwrap();
+    let names = [
+        "x-opt-rabbitmq-received-time",
+        "x-routed-by",
+        "x-opt-rabbitmq-sent-time",
+    ];
+    assert_eq!(
+        names.map(|name| message.message_annotations.get(name)),
+        [
+            Value::Timestamp(arrival),
+            Value::String("rabbit@a"),
+            Value::Long(departure)
+        ]
+        .map(Some)
+    );
+    assert_eq!(message.body.single_data(), Some(&b"a"[..]));
+}
