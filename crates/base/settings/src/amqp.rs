@@ -27,6 +27,8 @@ section! {
             kind(Kind::List("a list of SASL mechanisms, such as [\"PLAIN\"]"));
         /// A client that logs in with `ANONYMOUS` is this user.
         anonymous_login_user: String = "guest".into();
+        /// A user's AMQP 1.0 connection that names no virtual host enters this one, which must exist.
+        default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
         activemq_anonymous: bool = true;
         /// The server suggests this heartbeat interval, or no heartbeats with 0.

@@ -13,6 +13,8 @@ section! {
         vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// A dot in a topic separates levels for routing. The default is `true` if the server is set up like RabbitMQ.
         dots_separate: bool;
+        /// With `mqtt.dots_separate`, a first level such as `spBv1.0` stays one level, as `spBv1___0` in routing keys.
+        sparkplug: bool;
         /// A client may omit its credentials. With `false`, every client needs a password or a certificate.
         allow_anonymous: bool = true;
         /// The key `access.activemq_anonymous` also admits MQTT clients.

@@ -18,6 +18,8 @@ section! {
         ssl_cert_login: bool = true;
         /// A client logs in with the credentials of its WebSocket's HTTP request, instead of those of CONNECT.
         use_http_auth: bool;
+        /// A client over WebSocket gets only binary messages. Otherwise a frame that is UTF-8 is a text message.
+        binary_websocket: bool;
         /// The destinations below `/topic/` use this exchange.
         default_topic_exchange: String = "amq.topic".into();
         /// A NACK without the header `requeue` returns the message to its queue.

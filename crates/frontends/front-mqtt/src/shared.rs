@@ -63,10 +63,7 @@ pub(crate) enum MqttOrder {
 
 impl MqttShared {
     pub fn new(settings: MqttSettings, jms: SharedJms) -> MqttShared {
-        let mapping = match settings.mqtt.dots_separate {
-            true => TopicMapping::DotsSeparate,
-            false => TopicMapping::Swap,
-        };
+        let mapping = TopicMapping::of(settings.mqtt.dots_separate, settings.mqtt.sparkplug);
         MqttShared {
             exchange: settings.mqtt.exchange.as_str().into(),
             mapping,

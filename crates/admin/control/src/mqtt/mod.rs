@@ -67,10 +67,7 @@ impl LoopQuery for TakeMqttTopics {
         MqttTopics {
             vhost: settings.vhost.as_ref().unwrap_or(jms_vhost).clone(),
             exchange: settings.exchange.clone(),
-            mapping: match settings.dots_separate {
-                true => TopicMapping::DotsSeparate,
-                false => TopicMapping::Swap,
-            },
+            mapping: TopicMapping::of(settings.dots_separate, settings.sparkplug),
             retain_available: settings.retain_available,
         }
     }

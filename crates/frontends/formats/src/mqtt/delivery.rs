@@ -48,8 +48,10 @@ impl<'r> MqttDelivery<'r> {
         };
         let envelope = &record.envelope;
         // A dead letter or a shovel may have given the message another key. That of the default exchange names a queue.
-        let keeps_topic =
-            stored.mapping.is_key_of(stored.topic, envelope.key) || envelope.address.is_empty();
+        let keeps_topic = stored.mapping.is_key_of(stored.topic, envelope.key)
+            || envelope.address.is_empty()
+            || mapping == TopicMapping::Sparkplug
+                && mapping.binding_key(stored.topic) == envelope.key;
         MqttDelivery {
             qos: stored.qos,
             retain: stored.retain,

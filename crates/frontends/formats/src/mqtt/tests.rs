@@ -139,6 +139,29 @@ fn a_delivery_has_the_properties_of_its_version() {
 }
 
 #[test]
+fn the_version_of_sparkplug_is_one_level() {
+    let mapping = super::topics::TopicMapping::Sparkplug;
+    for (topic, key) in [
+        ("spBv1.0/plant/NDATA", "spBv1___0.plant.NDATA"),
+        ("spAv12.34/a", "spAv12___34.a"),
+        ("spBv1/0/a", "spBv1.0.a"),
+        ("a/spBv1", "a.spBv1"),
+    ] {
+        assert_eq!(
+            (&*mapping.binding_key(topic), &*mapping.topic(key)),
+            (key, topic)
+        );
+        assert_eq!(mapping.filter(key), topic);
+    }
+    assert!(mapping.matches("+/plant/#", "spBv1.0/plant/NDATA"));
+    let sample = RecordSample::published_to((mapping, TOPICS), "spBv1.0/a.b", &[]);
+    assert_eq!(
+        MqttDelivery::of(&sample.record(), mapping, TOPICS).topic(),
+        "spBv1.0/a.b"
+    );
+}
+
+#[test]
 fn the_topic_follows_a_new_key() {
     let sample = RecordSample::published_to((DotsSeparate, TOPICS), "v1.0/x", &[]);
     for (address, key, topic) in [

@@ -15,7 +15,7 @@ pub fn is_reserved(name: &str, separator: char) -> bool {
     }
 }
 
-/// In both mappings, `/` becomes `.`, and `+` and `*` change places, so that a `*` in a filter is no wildcard.
+/// In all mappings, `/` becomes `.`, and `+` and `*` change places, so that a `*` in a filter is no wildcard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum TopicMapping {
     /// A dot becomes `/`, as in ActiveMQ. Each topic has its own key.
@@ -23,9 +23,49 @@ pub enum TopicMapping {
     Swap,
     /// A dot stays, and so separates levels, as in RabbitMQ.
     DotsSeparate,
+    /// Like [`TopicMapping::DotsSeparate`], but the dot in a first level such as `spBv1.0` becomes `___`.
+    Sparkplug,
+}
+
+/// Replaces the dot in Sparkplug's version, as in RabbitMQ.
+const VERSION_DOT: &str = "___";
+
+/// Where `dot` is in a key that begins like `spBv1.0.`.
+fn sparkplug_dot(key: &str, dot: &str) -> Option<usize> {
+    let after_number = |text: &str| {
+        text.find(|it: char| !it.is_ascii_digit())
+            .filter(|digits| *digits > 0)
+    };
+    let version = key
+        .strip_prefix("spBv")
+        .or_else(|| key.strip_prefix("spAv"))?;
+    let rest = &version[after_number(version)?..];
+    let minor = rest.strip_prefix(dot)?;
+    minor[after_number(minor)?..]
+        .starts_with('.')
+        .then_some(key.len() - rest.len())
 }
 
 impl TopicMapping {
+    /// For the settings with these names.
+    pub fn of(dots_separate: bool, sparkplug: bool) -> TopicMapping {
+        match (dots_separate, sparkplug) {
+            (false, _) => TopicMapping::Swap,
+            (true, false) => TopicMapping::DotsSeparate,
+            (true, true) => TopicMapping::Sparkplug,
+        }
+    }
+
+    /// Restores the dot of Sparkplug's version in `text`, which is the topic or filter for `key`.
+    fn with_version_dot(self, key: &str, mut text: String) -> String {
+        if self == TopicMapping::Sparkplug
+            && let Some(at) = sparkplug_dot(key, VERSION_DOT)
+        {
+            text.replace_range(at..at + VERSION_DOT.len(), ".");
+        }
+        text
+    }
+
     #[inline]
     fn key_byte(self, byte: u8) -> u8 {
         match byte {
@@ -44,6 +84,11 @@ impl TopicMapping {
         bytes.clear();
         bytes.extend(topic.bytes().map(|byte| self.key_byte(byte)));
         *buffer = String::from_utf8(bytes).expect("only ASCII was replaced");
+        if self == TopicMapping::Sparkplug
+            && let Some(at) = sparkplug_dot(buffer, ".").filter(|at| topic.as_bytes()[*at] == b'.')
+        {
+            buffer.replace_range(at..=at, VERSION_DOT);
+        }
         buffer
     }
 
@@ -73,12 +118,13 @@ impl TopicMapping {
             '*' => '*',
             _ => self.filter_char(it),
         };
-        key.chars().map(valid).collect()
+        self.with_version_dot(key, key.chars().map(valid).collect())
     }
 
     /// The inverse of [`Self::binding_key`], except for the dots of [`TopicMapping::DotsSeparate`].
     pub fn filter(self, binding_key: &str) -> String {
-        binding_key.chars().map(|it| self.filter_char(it)).collect()
+        let filter = binding_key.chars().map(|it| self.filter_char(it));
+        self.with_version_dot(binding_key, filter.collect())
     }
 
     fn filter_char(self, of_key: char) -> char {
@@ -98,6 +144,11 @@ impl TopicMapping {
             TopicMapping::Swap => filter_matches(filter, topic),
             TopicMapping::DotsSeparate => {
                 levels_match(filter, topic, |byte| matches!(byte, b'/' | b'.'))
+            }
+            TopicMapping::Sparkplug => {
+                let [filter, topic] = [filter, topic]
+                    .map(|it| TopicMapping::DotsSeparate.filter(&self.binding_key(it)));
+                filter_matches(&filter, &topic)
             }
         }
     }

@@ -36,10 +36,8 @@ impl Amqp10Connection {
             .cx
             .topology
             .require_language(StoredLanguage::Amqp10.id())?;
-        enter_vhost(
-            open.hostname.and_then(|name| name.strip_prefix("vhost:")),
-            scope,
-        )?;
+        let vhost = wanted_vhost(open, scope).map(str::to_owned);
+        enter_vhost(vhost.as_deref(), scope)?;
         activemq::opened(open, scope)?;
 
         self.phase = Amqp10Phase::Running;
@@ -73,6 +71,19 @@ fn check(open: &Open<'_>) -> Result<(), Amqp10Error> {
         return Ok(());
     };
     Err(Amqp10Error::new(condition, text))
+}
+
+/// `None` for the virtual host of JMS clients. A client without credentials has its rights only there.
+pub(super) fn wanted_vhost<'a>(open: &Open<'a>, scope: &'a Amqp10Scope<'_, '_>) -> Option<&'a str> {
+    let named = open.hostname.and_then(|name| name.strip_prefix("vhost:"));
+    let is_proven = scope.client.rights.user().is_some_and(|it| it.is_proven());
+    named.or(scope
+        .shared
+        .settings
+        .amqp
+        .default_vhost
+        .as_deref()
+        .filter(|_| is_proven))
 }
 
 fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {

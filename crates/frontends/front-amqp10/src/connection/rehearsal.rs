@@ -17,7 +17,7 @@ impl Amqp10Connection {
         let (client, topology) = (&*scope.client, scope.cx.topology);
         match (self.phase, performative, client.rights.user()) {
             (Amqp10Phase::Opening, Performative::Open(open), Some(user)) => {
-                let namespace = match open.hostname.and_then(|it| it.strip_prefix("vhost:")) {
+                let namespace = match super::open::wanted_vhost(open, scope) {
                     Some(name) => topology.namespace(name),
                     None => topology.namespace_by_id(client.namespace),
                 };

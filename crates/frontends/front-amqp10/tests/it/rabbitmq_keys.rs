@@ -1,6 +1,7 @@
 //! Settings that come from `rabbitmq.conf`, and that an application notices.
 
-use amqp10::{Message, Value};
+use amqp10::{Message, Open, Value};
+use broker::topology::{NamespaceSpec, TopologyChange};
 use front_amqp10::Amqp10Settings;
 use gateway::{Interceptors, SenderValue};
 use testbed::amqp10_client::{Amqp10Peer, credit, node_with, receiver, sender};
@@ -40,4 +41,25 @@ fn interceptors_annotate_a_message() {
         .map(Some)
     );
     assert_eq!(message.body.single_data(), Some(&b"a"[..]));
+}
+
+#[test]
+fn a_user_who_names_no_vhost_enters_the_default_one() {
+    let mut settings = Amqp10Settings::default();
+    settings.amqp.default_vhost = Some("shop".into());
+    let node = &mut node_with(settings);
+    node.change(TopologyChange::SetNamespace(NamespaceSpec::new("shop")));
+    node.permit_everything();
+    for (hostname, has_queue) in [(None, false), (Some("vhost:/"), true)] {
+        let mut peer = Amqp10Peer::open_with(
+            node,
+            Open {
+                hostname,
+                ..Open::default()
+            },
+            1 << 20,
+        );
+        let answer = peer.attach(node, sender(0, "/queues/q"));
+        assert_eq!(!answer.contains("not-found"), has_queue, "{answer}");
+    }
 }

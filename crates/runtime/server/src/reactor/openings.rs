@@ -128,6 +128,8 @@ impl Reactor {
                     self.event_loop.access.foreign_pages.insert(session);
                 }
                 let mut stream = WebSocketStream::new(binding, is_foreign_page, answer.len());
+                stream.sends_binary =
+                    dialect == StompDialect::Rabbitmq && self.lead.config.stomp.binary_websocket;
                 let mut early = bytes.split_off(request_bytes);
                 stream.credentials =
                     handshake::basic_credentials(&bytes).filter(|_| !is_foreign_page);

@@ -111,10 +111,6 @@ const OMITTED: &ReasonedKeys = &[
         "mqtt.retained_message_store.* mqtt.retained_message_store_max_*",
     ),
     (
-        "MQTT clients get a topic as it was sent, and its routing key has the dots of spBv1.0",
-        "mqtt.sparkplug",
-    ),
-    (
         "Troika reads interceptors only from the keys of rabbitmq.conf; set them there, or in [interceptors]",
         "message_interceptors incoming_message_interceptors mqtt.message_interceptors",
     ),
@@ -132,10 +128,6 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika accepts a WebSocket at any path",
         "web_stomp.ws_path web_mqtt.ws_path",
-    ),
-    (
-        "Troika sends a text message if a frame is UTF-8, else a binary one",
-        "web_stomp.ws_frame",
     ),
     (
         "Troika has no such setting for STOMP",

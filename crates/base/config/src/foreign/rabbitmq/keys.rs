@@ -248,7 +248,16 @@ impl<'a> ConfTranslator<'a> {
             }
             ["default_user" | "default_pass"]
             | ["default_user_tags" | "default_permissions", _] => self.user.outcome_of(line),
-            ["default_vhost"] => Ok(KeyOutcome::Taken("an entry of [[vhosts]]".into())),
+            ["default_vhost"] if value == "/" || self.has_keys("amqp1_0.default_vhost") => {
+                Ok(KeyOutcome::Taken("an entry of [[vhosts]]".into()))
+            }
+            ["default_vhost"] => {
+                self.set("amqp.default_vhost", value, line)?;
+                Ok(KeyOutcome::Taken(
+                    "an entry of [[vhosts]], and amqp.default_vhost".into(),
+                ))
+            }
+            ["amqp1_0", "default_vhost"] => self.copy("amqp.default_vhost", line),
             ["default_queue_type"] => match value {
                 "classic" | "quorum" | "stream" => Ok(KeyOutcome::Taken(
                     "a part of [[vhosts]], for / and default_vhost".into(),

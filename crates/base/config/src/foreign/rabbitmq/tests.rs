@@ -87,6 +87,7 @@ fn a_usual_file_becomes_an_equivalent_configuration() {
         (45, 1_500_000_000)
     );
     assert_eq!(config.log.level, "warn");
+    assert_eq!(config.amqp.default_vhost.as_deref(), Some("shop"));
 }
 
 #[test]

@@ -47,6 +47,8 @@ pub struct WebSocketStream {
     binding: Option<&'static WebSocketBinding>,
     /// The client is a web page that may not use the rights of the browser's machine or certificate.
     pub is_foreign_page: bool,
+    /// The server sends no text messages, even if the binding has them.
+    pub sends_binary: bool,
     /// The name and password of the request, unless it is a foreign page's: a browser adds them on its own.
     pub credentials: Option<(String, Vec<u8>)>,
     /// Bytes at the front of the unsent ones that are frames already.
@@ -242,7 +244,9 @@ impl WebSocketStream {
     }
 
     fn is_text(&self, bytes: &[u8]) -> bool {
-        self.binding.is_none_or(|it| it.has_text) && str::from_utf8(bytes).is_ok()
+        !self.sends_binary
+            && self.binding.is_none_or(|it| it.has_text)
+            && str::from_utf8(bytes).is_ok()
     }
 
     /// The last frame of the server.

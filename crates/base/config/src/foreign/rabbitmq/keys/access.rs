@@ -76,9 +76,6 @@ impl ConfTranslator<'_> {
                 "as in RabbitMQ 4, clients must use SASL; set anonymous_login_user, and add ANONYMOUS to \
                  auth_mechanisms",
             ),
-            ("default_vhost", _) => super::omitted(
-                "AMQP 1.0 clients that name no virtual host work in listeners.openwire_vhost",
-            ),
             ("protocol_strict_mode", _) => {
                 super::without_effect("Troika always checks the protocol")
             }

@@ -22,7 +22,8 @@ const EXPIRY: &str = "mqtt.max_session_expiry";
 
 /// Keys that we have under the same name.
 const TEXTS: [&str; 2] = ["mqtt.vhost", "mqtt.exchange"];
-const CHOICES: [&str; 4] = [
+const CHOICES: [&str; 5] = [
+    "mqtt.sparkplug",
     "mqtt.allow_anonymous",
     "mqtt.disconnect_on_unauthorized",
     "mqtt.ssl_cert_login",
@@ -97,7 +98,7 @@ impl<'a> ConfTranslator<'a> {
             ["mqtt", "retained_message_store"] => {
                 self.set("mqtt.retain_available", !value.ends_with("_noop"), line)
             }
-            ["mqtt", "sparkplug"] | [_, "proxy_protocol"] if is_on(value) == Ok(false) => {
+            [_, "proxy_protocol"] if is_on(value) == Ok(false) => {
                 as_it_is("Troika has it off, too")
             }
             ["mqtt", "ssl_cert_client_id_from"] => {
@@ -250,7 +251,7 @@ mod tests {
     fn the_settings_are_taken() {
         let text = "mqtt.vhost = iot\nmqtt.exchange = things\nmqtt.allow_anonymous = false\n\
             mqtt.default_user = ann\nmqtt.ssl_cert_login = true\nmqtt.disconnect_on_unauthorized = true\n\
-            mqtt.prefetch = 0\nmqtt.login_timeout = 0\nmqtt.topic_alias_maximum = 3\n\
+            mqtt.prefetch = 0\nmqtt.login_timeout = 0\nmqtt.topic_alias_maximum = 3\nmqtt.sparkplug = true\n\
             mqtt.mailbox_soft_limit = 9\nmqtt.max_packet_size_authenticated = 4096\n\
             mqtt.max_packet_size_unauthenticated = 512\nmqtt.subscription_ttl = 1500\n\
             mqtt.ssl_cert_client_id_from = subject_alternative_name\n\
@@ -264,6 +265,7 @@ mod tests {
             exchange: "things".into(),
             vhost: Some("iot".into()),
             dots_separate: true,
+            sparkplug: true,
             allow_anonymous: false,
             default_user: Some("ann".into()),
             default_password: Some(StorePassword("guest".into())),

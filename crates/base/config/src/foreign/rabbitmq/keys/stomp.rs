@@ -56,6 +56,9 @@ impl ConfTranslator<'_> {
                 self.value("web_stomp.ssl.ip"),
                 line,
             ),
+            ["web_stomp", "ws_frame"] => {
+                self.set("stomp.binary_websocket", line.value == "binary", line)
+            }
             ["web_stomp", "tcp", "ip"] => self.bind_plugin(PLAIN[1], &line.value, line),
             ["web_stomp", "ssl", "ip"] => {
                 self.bind_plugin("listeners.web_stomp_tls", &line.value, line)
@@ -103,7 +106,7 @@ mod tests {
     fn the_keys_about_logins_and_frames_are_taken() {
         let text = "stomp.default_vhost = shop\nstomp.default_user = ann\nstomp.default_pass = 123\n\
             stomp.implicit_connect = true\nstomp.ssl_cert_login = true\nweb_stomp.use_http_auth = true\n\
-            stomp.default_topic_exchange = news\nstomp.default_nack_requeue = false\n\
+            stomp.default_topic_exchange = news\nstomp.default_nack_requeue = false\nweb_stomp.ws_frame = binary\n\
             stomp.hide_server_info = true\nstomp.max_frame_size = 4096\nstomp.login_timeout = 500";
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("rabbitmq.conf");
@@ -116,6 +119,7 @@ mod tests {
             implicit_connect: true,
             ssl_cert_login: true,
             use_http_auth: true,
+            binary_websocket: true,
             default_topic_exchange: "news".into(),
             default_nack_requeue: false,
             hide_server_info: true,
