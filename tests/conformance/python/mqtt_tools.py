@@ -125,6 +125,13 @@ def bridge(s):
     return "; ".join(words(one) for one in [*seen, centre.receive().payload])
 
 
+@step("statistics", "troika version 1; True")
+def statistics(s):
+    version = tool(s, "sub", "-t", "$SYS/broker/version", "-C", "1", "-F", "%p %r").split()
+    connected = tool(s, "sub", "-t", "$SYS/+/clients/connected", "-C", "1")
+    return words(*version[:2], version[-1]) + "; " + words(int(connected) >= 1)
+
+
 @step("a wrong password", "Connection error: Bad User Name or Password, exit 134")
 def refusal(s):
     return tool(s, "sub", "-V", "5", "-u", "bob", "-P", "wrong", "-t", "any", port="mqtts")

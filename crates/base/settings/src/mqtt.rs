@@ -59,6 +59,8 @@ section! {
         max_packet_size_unauthenticated: usize = 64 << 10, range(PACKET_BYTES_MIN..=1 << 20), unit("bytes");
         /// A client that asks for a keep-alive of 0 gets this one instead.
         default_keep_alive: u16, unit("seconds");
+        /// Subscribers of `$SYS/broker` get the statistics that have changed at this interval, or none with 0.
+        sys_interval: u16 = 10, unit("seconds");
         /// A client must log in within this time.
         login_timeout: u64 = 10_000, range(1..=U32_MAX), unit("milliseconds");
         /// Only these web pages may open a WebSocket for MQTT.

@@ -149,6 +149,8 @@ impl MqttConnection {
 
     fn leave_session(&mut self, scope: &mut MqttScope<'_, '_>) {
         scope.shared.counters.connections[self.version() as usize] -= 1;
+        scope.shared.census.disconnected(self.namespace);
+        self.statistics = None;
         scope.shared.counters.subscriptions -= std::mem::take(&mut self.filters).count() as u64;
         self.feeds.settle(self.session, scope.cx);
         // Without the right for them, the client repeats these steps in its next connection.

@@ -22,6 +22,7 @@ use crate::limits::ANSWERS_MAX;
 use crate::opening::{MqttHello, SessionTerms};
 use crate::outgoing::MqttOutgoing;
 use crate::shared::MqttScope;
+use crate::statistics::StatisticsWatch;
 use crate::subscribe::PendingFilters;
 use crate::subscriptions::SessionFilters;
 use crate::token::MqttToken;
@@ -55,6 +56,7 @@ pub(crate) struct MqttConnection {
     pub outgoing: MqttOutgoing,
     pub feeds: MqttFeeds,
     pub counters: ClientCounters,
+    pub statistics: Option<Box<StatisticsWatch>>,
     pub awaits_alarm: bool,
     /// The next packet, or the opening of the session, waits for an outside backend.
     pub awaits_rights: bool,
@@ -104,6 +106,7 @@ impl MqttConnection {
             outgoing: MqttOutgoing::default(),
             feeds: MqttFeeds::default(),
             counters: ClientCounters::default(),
+            statistics: None,
             awaits_alarm: false,
             awaits_rights: false,
             has_work: false,
@@ -429,7 +432,8 @@ impl MqttConnection {
 
     pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
         let limits = self.silence_limit(scope).into_iter();
-        let at = limits.chain(self.feeds.pace_check).min();
+        let statistics = self.statistics.as_ref().map(|it| it.due);
+        let at = limits.chain(self.feeds.pace_check).chain(statistics).min();
         self.timer = at.map(coarse);
     }
 
@@ -449,6 +453,9 @@ impl MqttConnection {
         }
         if self.feeds.pace_check.take_if(|at| *at <= now).is_some() {
             self.check_pace(scope);
+        }
+        if let Some(watch) = self.statistics.take_if(|it| it.due <= now) {
+            self.send_statistics(watch, scope);
         }
         self.set_timer(scope);
         Ok(())

@@ -6,6 +6,7 @@ use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use declarations::mqtt_queues::begins_with_wildcard;
 use formats::mqtt::delivery::{MqttDelivery, MqttDeliveryHead};
+use formats::mqtt::topics;
 use mqtt::{MqttSubscriptionOptions, Qos};
 
 use crate::connection::MqttConnection;
@@ -168,6 +169,10 @@ impl MqttConnection {
     ) -> Option<DeliveryGrant> {
         let is_local = message.client_id == Some(&*self.client_id);
         let is_reserved = key.starts_with('$');
+        // A sender of another protocol must not imitate the statistics.
+        if is_reserved && topics::is_reserved(key, '.') {
+            return None;
+        }
         let checks_rights = self.rights.filters_deliveries(scope.cx);
         let (mut grant, mut is_matched) = (None::<DeliveryGrant>, false);
         self.filters.visit_matches(key, &mut |subscription| {

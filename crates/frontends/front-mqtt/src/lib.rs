@@ -25,6 +25,7 @@
 //! sends no topic aliases.
 
 mod bindings;
+mod census;
 mod closing;
 mod connection;
 mod declined;
@@ -46,6 +47,7 @@ mod router;
 mod settings;
 mod shared;
 mod signals;
+mod statistics;
 mod subscribe;
 mod subscriptions;
 mod token;
@@ -220,6 +222,7 @@ impl Service for MqttFrontend {
             }
             TopologyFact::NamespaceClosed { id } => {
                 shared.exchanges.retain(|_, namespace| namespace != id);
+                shared.census.vhost_closed(*id);
             }
             _ => {}
         }
@@ -243,6 +246,7 @@ impl Service for MqttFrontend {
     fn before_batch_end(&mut self, cx: &mut Context<'_>) {
         if !std::mem::replace(&mut self.has_begun, true) {
             let shared = &mut self.shared;
+            shared.census.began = cx.steady_now();
             shared.groups.rebuild(&shared.exchange, cx.topology);
             self.scope(cx).read_wills();
             self.follow_up(cx);

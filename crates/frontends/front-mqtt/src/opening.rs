@@ -532,6 +532,8 @@ impl MqttConnection {
         self.phase = MqttPhase::Running;
         scope.shared.counters.connections[self.version() as usize] += 1;
         scope.shared.counters.subscriptions += self.filters.count() as u64;
+        scope.shared.census.connected(self.namespace);
+        self.watch_statistics(&[], scope);
         self.count_input(scope.cx.steady_now());
         self.set_timer(scope);
         self.has_work = true;

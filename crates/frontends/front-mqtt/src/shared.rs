@@ -13,6 +13,7 @@ use gateway::shell::ShellState;
 use jms::SharedJms;
 
 use crate::bindings::WatchedBindings;
+use crate::census::Census;
 use crate::declined::DeclinedMessage;
 use crate::directory::ClientDirectory;
 use crate::fault::MqttFault;
@@ -47,6 +48,7 @@ pub(crate) struct MqttShared {
     /// Messages of all clients, including closed ones.
     pub traffic: ClientCounters,
     pub counters: MqttCounters,
+    pub census: Census,
     /// The key of the current message and the identifiers of the current delivery; kept to reuse their memory.
     pub key: String,
     pub subscription_ids: Vec<u32>,
@@ -81,6 +83,7 @@ impl MqttShared {
             orders: VecDeque::new(),
             traffic: ClientCounters::default(),
             counters: MqttCounters::default(),
+            census: Census::default(),
             key: String::new(),
             subscription_ids: Vec::new(),
         }

@@ -82,6 +82,7 @@ impl Connection for MqttConnection {
             .map(|it| size_of_val(it) + 2 * ENTRY_BYTES);
         self.client_id.len()
             + will
+            + self.statistics.as_deref().map_or(0, size_of_val)
             + feeds.sum::<usize>()
             + self.filters.state_bytes()
             + self.incoming.state_bytes()

@@ -444,6 +444,9 @@ impl MqttConnection {
             self.watch_binding(key, scope)?;
             self.follow_share(key, scope)?;
         }
+        if !keys.is_empty() {
+            self.watch_statistics(&keys, scope);
+        }
         if self.has_further_slice {
             self.earlier_slices = Some(Box::new(PendingFilters {
                 reasons: pending.reasons,

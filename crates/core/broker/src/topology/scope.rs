@@ -74,6 +74,15 @@ impl<'t> TopologyScope<'t> {
         ids.filter_map(move |id| self.topology.queues.get(id))
     }
 
+    /// The queues with this name and all later ones, sorted by name.
+    pub fn queues_from(self, first: Arc<str>) -> impl Iterator<Item = &'t Arc<Queue>> {
+        let following = self.names().map(|names| names.queues.range(first..));
+        following
+            .into_iter()
+            .flatten()
+            .filter_map(move |(_, id)| self.topology.queues.get(id))
+    }
+
     /// Sorted by name.
     pub fn groups(self) -> impl Iterator<Item = &'t Arc<ConsumerGroup>> {
         let names = self.names().into_iter();

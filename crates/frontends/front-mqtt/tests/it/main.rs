@@ -14,6 +14,7 @@ mod retained;
 mod sessions;
 mod shared;
 mod statements;
+mod statistics;
 mod subscribing;
 mod version_3;
 mod wills;

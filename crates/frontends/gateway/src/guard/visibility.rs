@@ -54,6 +54,23 @@ impl Rights {
         })
     }
 
+    /// Whether the user may learn of sums over all virtual hosts: it may monitor the server, or there is only its own.
+    pub fn may_see_totals(&self, cx: &Context<'_>) -> bool {
+        let Some(user) = self.user() else {
+            return false;
+        };
+        // A stored user can lose a tag while it is connected.
+        let stored = cx
+            .topology
+            .user(user.id())
+            .filter(|_| user.backend().is_none());
+        let has_tag = |tag: &str| match stored {
+            Some(stored) => stored.tags.iter().any(|own| **own == *tag),
+            None => user.has_tag(tag),
+        };
+        cx.topology.namespace_count() == 1 || OBSERVER_TAGS.into_iter().any(has_tag)
+    }
+
     /// Whether another broker may learn of the consumers of a destination. It forwards messages only to those that it
     /// knows, so the right to write is enough. For a wildcard, the right to write to a part of it.
     pub fn may_learn_demand(&self, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
