@@ -68,8 +68,8 @@ pub use image::{IMAGE_VARIABLE, ImageData};
 pub use jolokia::{JolokiaConfig, MbeanRuleConfig};
 pub use limits::LimitsConfig;
 pub use listeners::{
-    ConfiguredDialect, ListenHost, ListenerName, ListenerSpec, ListenersConfig, OptionalPort,
-    TlsMode, TransportOpening,
+    ConfiguredDialect, FurtherPort, ListenHost, ListenerName, ListenerSpec, ListenersConfig,
+    OptionalPort, TlsMode, TransportOpening,
 };
 pub use mistake::toml_mistake;
 pub use password_rule::PasswordRule;

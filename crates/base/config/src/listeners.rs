@@ -1,5 +1,6 @@
 //! `[listeners]`: addresses and ports of the protocols.
 
+mod further;
 mod optional;
 mod per_listener;
 #[macro_use]
@@ -14,6 +15,7 @@ use std::str::FromStr;
 use toml::{Table, Value};
 
 use super::ConfigError;
+pub use further::FurtherPort;
 pub use optional::OptionalPort;
 pub use per_listener::PerListener;
 pub use spec::{ConfiguredDialect, ListenerSpec, TlsMode, TransportOpening};

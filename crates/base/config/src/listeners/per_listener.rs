@@ -84,8 +84,12 @@ impl ListenersConfig {
 
     /// The open listeners that other machines may be able to reach, with their ports. Names are not resolved.
     pub(crate) fn exposed(&self) -> impl Iterator<Item = (ListenerName, u16)> {
-        self.open()
-            .filter(|(name, _)| !self.hosts(*name).iter().all(ListenHost::is_loopback))
+        let first = self
+            .open()
+            .map(|(name, port)| (name, port, self.hosts(name)));
+        let all = first.chain(self.further_ports());
+        all.filter(|(.., hosts)| !hosts.iter().all(ListenHost::is_loopback))
+            .map(|(name, port, _)| (name, port))
     }
 
     /// A listener that shares its port with `auto` or `auto_tls` also has the entry of that name.

@@ -22,6 +22,12 @@ macro_rules! listeners {
                     $(#[doc = $description])*
                     $key: $type = $default, kind(ListenerName::$name.port_kind());
                 )*
+                /// While `listeners.mqtt` is open, it also serves these ports, such as `["1884", "127.0.0.1:1885"]`.
+                #[serde(with = "list")]
+                further_mqtt: Vec<FurtherPort>, kind(FurtherPort::KIND);
+                /// While `listeners.mqtts` is open, it also serves these ports.
+                #[serde(with = "list")]
+                further_mqtts: Vec<FurtherPort>, kind(FurtherPort::KIND);
                 /// The STOMP ports other than `web_stomp` speak this [dialect](../protocols/stomp.md). The default is
                 /// `rabbitmq` if the server is [set up like RabbitMQ](rabbitmq-conf.md).
                 stomp_dialect: ConfiguredDialect;

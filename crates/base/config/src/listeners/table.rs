@@ -11,7 +11,7 @@ use super::per_listener::{ListenHosts, PerListener};
 use super::spec::TlsMode::{Optional, Required};
 use super::spec::TransportOpening::{Detection, Grpc, WebSocket};
 use super::spec::{ConfiguredDialect, ListenerSpec};
-use super::{AMQP_PORT, AMQPS_PORT, ListenHost, MQTT_PORT, OPENWIRE_PORT};
+use super::{AMQP_PORT, AMQPS_PORT, FurtherPort, ListenHost, MQTT_PORT, OPENWIRE_PORT};
 use crate::networks::Network;
 
 const AMQP: Option<&str> = Some("AMQP");

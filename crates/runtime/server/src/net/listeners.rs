@@ -80,6 +80,33 @@ fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
     Ok(all)
 }
 
+/// Adds a further port of a listener behind its other ports.
+fn reserve_further(
+    (name, port, hosts): (ListenerName, u16, &[ListenHost]),
+    config: &ListenersConfig,
+    all: &mut Vec<ReservedPort>,
+) -> Result<(), ServerError> {
+    let addresses = resolve(hosts)?;
+    // Two sockets can reserve one port, but only one of them can listen.
+    let overlaps = |ip: IpAddr| {
+        addresses
+            .iter()
+            .any(|it| it.ip == ip || it.ip.is_unspecified() || ip.is_unspecified())
+    };
+    if let Some(other) = all
+        .iter()
+        .find(|it| it.at.port() == port && overlaps(it.at.ip()))
+    {
+        let (at, source) = (other.at, io::ErrorKind::AddrInUse.into());
+        return Err(ServerError::Listen { name, at, source });
+    }
+    let reserved = reserve_port(name, port, config, &addresses)?;
+    let after = all.iter().rposition(|known| known.name == name);
+    let at = after.map_or(all.len(), |last| last + 1);
+    all.splice(at..at, reserved);
+    Ok(())
+}
+
 /// Logs why a port stays closed that is a default, or that only another broker's file names.
 pub(crate) fn report_skipped(error: &ServerError) {
     if let ServerError::Listen { name, at, source } = error {
@@ -90,8 +117,8 @@ pub(crate) fn report_skipped(error: &ServerError) {
     }
 }
 
-/// Also reserves the ports of the further broker groups, after those of the first. One that is not available is
-/// skipped: the other groups work, and in a cluster the other nodes have this one.
+/// Also reserves the ports of the further broker groups, after those of the first, and the further ports of MQTT. One
+/// that is not available is skipped: the others work, and in a cluster the other nodes have this one.
 pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedPort>, ServerError> {
     let (listeners, broker) = (&config.listeners, &config.broker);
     let mut all = reserve(listeners)?;
@@ -113,6 +140,13 @@ pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedP
                 }
                 Err(other) => return Err(other),
             }
+        }
+    }
+    for further @ (name, port, _) in listeners.further_ports() {
+        if let Err(error) = reserve_further(further, listeners, &mut all) {
+            tracing::warn!(
+                "{port}, a further port of listeners.{name}, is skipped until the next start: {error}"
+            );
         }
     }
     Ok(all)
@@ -168,7 +202,12 @@ pub(crate) fn taken(
 /// An address of the configuration that other machines can reach, if there is one.
 pub(crate) fn reachable(config: &ListenersConfig) -> Result<Option<IpAddr>, ServerError> {
     let mut hosts: Vec<ListenHost> = Vec::new();
-    for host in config.open().flat_map(|(name, _)| config.hosts(name)) {
+    let further = config.further_ports().flat_map(|(.., hosts)| hosts);
+    for host in config
+        .open()
+        .flat_map(|(name, _)| config.hosts(name))
+        .chain(further)
+    {
         if !hosts.contains(host) {
             hosts.push(host.clone());
         }

@@ -8,9 +8,9 @@ use super::options::ConnectorOptions;
 use super::ssl_context::ConnectorTls;
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
-use crate::ListenHost;
 use crate::foreign::KeyOutcome::Taken;
 use crate::listeners::{AMQP_PORT, AMQPS_PORT};
+use crate::{FurtherPort, ListenHost};
 
 const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
@@ -235,7 +235,17 @@ impl XmlTranslator<'_> {
         let (Ok(port), Ok(bind)) = (uri.port.parse::<u16>(), uri.bind()) else {
             return refused(malformed);
         };
-        if self.settings.get(key).is_some_and(|it| it.is_integer()) {
+        let is_placed = self.settings.get(key).is_some_and(|it| it.is_integer());
+        // A connector with TLS may have other demands than the first.
+        if let Some(further) = FurtherPort::key_for(key).filter(|_| is_placed && !uri.has_tls()) {
+            let host = bind.parse().ok();
+            self.append(further, [FurtherPort { host, port }.to_string()], connector);
+            connector.take(further);
+            connector.mark_attributes("uri", &Taken(further.into()));
+            self.read_connector_attributes(connector, key);
+            return Some(self.read_options(connector, "mqtt", uri.options, ConnectorTls::Plain));
+        }
+        if is_placed {
             connector.omit(&format!(
                 "{key} is one port, and an earlier connector has it"
             ));

@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, mqtt, omitted, stream, without_effect,
 };
-use crate::ListenerName;
+use crate::{FurtherPort, ListenHost, ListenerName};
 
 pub(super) const BIND_OF: &str = "listeners.bind_of";
 
@@ -43,9 +43,25 @@ impl<'a> ConfTranslator<'a> {
             .get(ours)
             .and_then(|known| known.as_integer())
         {
-            Some(known) if known != i64::from(port) => {
-                without_effect("Troika has one port for each listener")
-            }
+            Some(known) if known != i64::from(port) => match FurtherPort::key_for(ours) {
+                Some(key) => {
+                    // As for the first port, only `listeners.bind` opens it to all addresses.
+                    let ip = ip.and_then(|ip| ip.parse::<IpAddr>().ok());
+                    let host = ip
+                        .filter(|ip| !ip.is_unspecified())
+                        .map(ListenHost::Address);
+                    let is_narrowed =
+                        host.is_none() && self.listed.iter().any(|(bound, _)| *bound == ours);
+                    let taken = self.add(key, &FurtherPort { host, port }.to_string(), line)?;
+                    let narrowed = || {
+                        KeyOutcome::Changed(format!(
+                            "it has the address of {ours}; {key} gives it another"
+                        ))
+                    };
+                    Ok(if is_narrowed { narrowed() } else { taken })
+                }
+                None => without_effect("Troika has one port for this listener"),
+            },
             Some(_) | None => {
                 if let Some(ip) = ip {
                     self.bind_plugin(ours, &ip, line)?;
