@@ -186,8 +186,19 @@ fn amqp10_settings(config: &ServerConfig, node: &NodeIdentity) -> Amqp10Settings
 }
 
 fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
+    // In ActiveMQ, the subscriptions of a session are durable ones.
+    let of_activemq = config
+        .activemq
+        .offline_durable_subscriber_timeout
+        .div_ceil(1000);
+    let of_activemq = u32::try_from(of_activemq)
+        .ok()
+        .filter(|seconds| *seconds > 0);
     MqttSettings {
-        mqtt: config.mqtt.clone(),
+        mqtt: MqttConfig {
+            offline_session_timeout: config.mqtt.offline_session_timeout.or(of_activemq),
+            ..config.mqtt.clone()
+        },
         node_name: node.name.clone(),
         jms_vhost: config.listeners.openwire_vhost.clone(),
         interceptors: interceptors(config, node),

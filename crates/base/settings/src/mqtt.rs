@@ -42,6 +42,12 @@ section! {
         /// A persistent session expires after at most this time, and in MQTT 3.x after exactly this time. The default
         /// is 86400 if the server is set up like RabbitMQ.
         max_session_expiry: Option<u32>, unit("seconds");
+        /// A session is deleted after this time without a connection. Unlike `mqtt.max_session_expiry`, it also applies
+        /// to stored sessions whose clients never return.
+        offline_session_timeout: Option<u32>, range(1..=U32_MAX), unit("seconds"),
+            unset("`activemq.offline_durable_subscriber_timeout`");
+        /// A persistent session also keeps the messages that are published with QoS 0 while it has no connection.
+        queue_qos0_messages: bool = true;
         /// A session may have this many unacknowledged deliveries.
         prefetch: u16 = 128, range(1..=65_535);
         /// A client may have this many unfinished messages with QoS 2, in each direction.

@@ -24,6 +24,7 @@
 //! The identifiers of deliveries with QoS 1 last for one lead. There is no extended authentication, and the server
 //! sends no topic aliases.
 
+mod absent_sessions;
 mod bindings;
 mod census;
 mod closing;
@@ -64,6 +65,7 @@ use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
 use mqtt::MqttReason;
 
+use absent_sessions::OutdatedSessions;
 use connection::MqttConnection;
 use fault::MqttFault;
 use shared::{MqttOrder, MqttScope, MqttShared, UPKEEP_SESSION};
@@ -236,17 +238,26 @@ impl Service for MqttFrontend {
     }
 
     fn next_tick(&self, clocks: Clocks) -> Option<Millis> {
-        self.shared.wills.next_due().map(|at| clocks.to_broker(at))
+        let due = [
+            self.shared.wills.next_due(),
+            self.shared.outdated.next_due(),
+        ];
+        due.into_iter()
+            .flatten()
+            .min()
+            .map(|at| clocks.to_broker(at))
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
         self.scope(cx).publish_due_wills();
+        self.scope(cx).update_absent_sessions();
     }
 
     fn before_batch_end(&mut self, cx: &mut Context<'_>) {
         if !std::mem::replace(&mut self.has_begun, true) {
             let shared = &mut self.shared;
             shared.census.began = cx.steady_now();
+            shared.outdated = OutdatedSessions::find(&shared.settings, cx.topology);
             shared.groups.rebuild(&shared.exchange, cx.topology);
             self.scope(cx).read_wills();
             self.follow_up(cx);

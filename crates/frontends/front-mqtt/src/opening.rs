@@ -341,7 +341,8 @@ impl MqttConnection {
         let declare = (self.terms.expiry_s > 0).then(|| {
             TopologyChange::DeclareQueue(QueueSpec {
                 declared_by: Some(self.user_id()),
-                ..durable_session(&self.client_id, self.terms.expiry_s)
+                ..(scope.shared.settings)
+                    .applied_to(durable_session(&self.client_id, self.terms.expiry_s))
             })
         });
         delete.into_iter().chain(declare).collect()
@@ -376,8 +377,11 @@ impl MqttConnection {
         let mut changes = Vec::new();
         if (self.rights.check_session(MqttSessionUse::Discard, scope.cx)).is_err() {
             self.terms.expiry_s = expiry_s_of(&queue.spec);
-        } else if queue.spec.options.idle_ms != idle_ms_of(self.terms.expiry_s) {
-            changes.push(expiry_change(&queue.spec, self.terms.expiry_s));
+        } else if queue.spec.options.idle_ms != idle_ms_of(self.terms.expiry_s)
+            || scope.shared.settings.is_outdated(&queue.spec)
+        {
+            let spec = scope.shared.settings.applied_to(queue.spec.clone());
+            changes.push(expiry_change(&spec, self.terms.expiry_s));
         }
         // An operator may have deleted the queue of a shared subscription, or its binding.
         for place in self

@@ -42,6 +42,10 @@ impl MqttSettings {
 
     /// The longest expiry of a session. In MQTT, `u32::MAX` means never.
     pub(crate) fn session_expiry_s_max(&self) -> u32 {
-        self.mqtt.max_session_expiry.unwrap_or(u32::MAX)
+        let limits = [
+            self.mqtt.max_session_expiry,
+            self.mqtt.offline_session_timeout,
+        ];
+        limits.into_iter().flatten().min().unwrap_or(u32::MAX)
     }
 }

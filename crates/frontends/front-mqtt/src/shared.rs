@@ -12,6 +12,7 @@ use gateway::mqtt_report::MqttCounters;
 use gateway::shell::ShellState;
 use jms::SharedJms;
 
+use crate::absent_sessions::OutdatedSessions;
 use crate::bindings::WatchedBindings;
 use crate::census::Census;
 use crate::declined::DeclinedMessage;
@@ -49,6 +50,7 @@ pub(crate) struct MqttShared {
     pub traffic: ClientCounters,
     pub counters: MqttCounters,
     pub census: Census,
+    pub outdated: OutdatedSessions,
     /// The key of the current message and the identifiers of the current delivery; kept to reuse their memory.
     pub key: String,
     pub subscription_ids: Vec<u32>,
@@ -84,6 +86,7 @@ impl MqttShared {
             traffic: ClientCounters::default(),
             counters: MqttCounters::default(),
             census: Census::default(),
+            outdated: OutdatedSessions::default(),
             key: String::new(),
             subscription_ids: Vec::new(),
         }

@@ -54,7 +54,9 @@ impl ReachedQueue<'_> {
 
     fn check_limits(&self, options: &QueueOptions, verdict: &mut QueueVerdict) {
         // Consumers add their credit to this limit.
-        let pending_max = options.pending_max.filter(|_| self.status.consumers == 0);
+        let pending_max = options
+            .pending_max
+            .filter(|_| self.status.consumers == 0 && !options.pending_keeps_persistent);
         let messages_max = options.messages_max.into_iter().chain(pending_max).min();
         let counted = [
             (messages_max, self.status.ready, 1, "messages"),

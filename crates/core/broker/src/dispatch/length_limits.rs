@@ -327,6 +327,9 @@ impl DeliveryStep<'_> {
         let Some(mut limits) = self.known.length_limits().copied() else {
             return;
         };
+        if limits.transient_needs_consumer && queue.consumers.ids().next().is_none() {
+            self.drop_transient(queue, 0, limits.has_dead_letter);
+        }
         if limits.refuses() || queue.ready(self.known) == 0 {
             return;
         }
@@ -352,6 +355,7 @@ impl DeliveryStep<'_> {
                 return;
             };
             queue.pass_first(head);
+            queue.overflowed(self.now);
             self.drop_free(queue, head, limits.has_dead_letter);
         }
     }
@@ -369,6 +373,10 @@ impl DeliveryStep<'_> {
         {
             match self.known.entry(position) {
                 EntryLookup::Entry(entry) if !entry.flags().has(EntryFlags::PERSISTENT) => {
+                    // A queue that keeps none without a consumer is not too full.
+                    if max > 0 {
+                        queue.overflowed(self.now);
+                    }
                     self.drop_free(queue, position, has_dead_letter);
                 }
                 EntryLookup::Entry(_) | EntryLookup::Absent => self.entries_left -= 1,
@@ -385,7 +393,6 @@ impl DeliveryStep<'_> {
     /// Drops a free message of a queue.
     fn drop_free(&mut self, queue: &mut QueueDispatch, head: Position, has_dead_letter: bool) {
         self.entries_left -= 1;
-        queue.overflowed(self.now);
         queue.mark_outstanding(self.known, head, OutstandingState::Settling);
         if has_dead_letter {
             let reason = RemovalReason::OVERFLOW;

@@ -36,6 +36,8 @@ pub struct LengthLimits {
     pub body_bytes_max: Option<u64>,
     pub pending_max: Option<u64>,
     pub pending_keeps_persistent: bool,
+    /// See [`QueueOptions::keeps_transient_for_consumers_only`]. `pending_max` is `None` then.
+    pub transient_needs_consumer: bool,
     pub overflow: Overflow,
     /// Dropped messages are dead-lettered or reported, so the node decides about each.
     pub has_dead_letter: bool,
@@ -54,10 +56,12 @@ impl LengthLimits {
         } = *options;
         let is_limited =
             messages_max.is_some() || body_bytes_max.is_some() || pending_max.is_some();
+        let transient_needs_consumer = options.keeps_transient_for_consumers_only();
         is_limited.then_some(LengthLimits {
             messages_max,
             body_bytes_max,
-            pending_max,
+            pending_max: pending_max.filter(|_| !transient_needs_consumer),
+            transient_needs_consumer,
             pending_keeps_persistent,
             overflow: overflow.unwrap_or_default(),
             has_dead_letter: options.dead_letter.is_some()

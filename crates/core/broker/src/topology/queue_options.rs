@@ -105,6 +105,11 @@ impl QueueOptions {
         self.history_ms.is_some() || self.history_bytes_max.is_some()
     }
 
+    /// A limit of 0 for transient messages drops all of them while the queue has no consumer, and otherwise none.
+    pub fn keeps_transient_for_consumers_only(&self) -> bool {
+        self.pending_keeps_persistent && self.pending_max == Some(0)
+    }
+
     /// Whether one of the removal options is set.
     pub fn has_removal(&self, option: impl FnOnce(&RemovalOptions) -> bool) -> bool {
         self.removal.as_deref().is_some_and(option)

@@ -1,5 +1,6 @@
 //! Conversations with the MQTT front end. `statements.txt` says which test proves which normative statement.
 
+mod absent_sessions;
 mod access;
 mod bridges;
 mod connecting;

@@ -38,7 +38,8 @@ pub enum Exception {
     /// the cluster. No definition chooses the objects.
     BridgeState,
     /// The MQTT front end removes shared subscriptions without members, and sessions that end with their connection.
-    /// The right for that was checked when their expiry was set. It names only its own queues.
+    /// The right for that was checked when their expiry was set. It also applies the settings to stored sessions. It
+    /// names only its own queues.
     SessionUpkeep,
     /// A will outlasts its connection. The right to send it was checked when it was stored.
     Wills,
@@ -129,6 +130,7 @@ impl Exception {
             Exception::SessionUpkeep => match (command, change) {
                 (Command::DeleteQueue { name, .. }, _)
                 | (_, Some(Change::DeleteQueue { name })) => MqttQueue::of(name).is_some(),
+                (_, Some(Change::ConfigureQueue(spec))) => MqttQueue::of(&spec.name).is_some(),
                 _ => false,
             },
             Exception::Recovery => match command {
