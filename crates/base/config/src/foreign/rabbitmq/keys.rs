@@ -206,6 +206,16 @@ impl<'a> ConfTranslator<'a> {
     fn outcome(&mut self, line: &'a ConfLine) -> KeyOutcome {
         let taken = match line.syntax {
             LineSyntax::Conf => return self.take(line).unwrap_or_else(KeyOutcome::Refused),
+            LineSyntax::Include { files: 0 } => {
+                return KeyOutcome::WithoutEffect("no file matches it".into());
+            }
+            LineSyntax::Include { files: 1 } => {
+                return KeyOutcome::Taken("the lines of 1 file".into());
+            }
+            LineSyntax::Include { files } => {
+                return KeyOutcome::Taken(format!("the lines of {files} files"));
+            }
+            LineSyntax::ValueInFile => Err("only a file can take a value from another file".into()),
             LineSyntax::Erlang {
                 is_plain: false, ..
             } => Ok(ignored::unknown()),

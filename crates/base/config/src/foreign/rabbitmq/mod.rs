@@ -1,7 +1,7 @@
 //! `[rabbitmq]`: `rabbitmq.conf`, and the environment variables of RabbitMQ's container image.
 //!
 //! - `sources`: finds the files, and splits them into keys and values. `variables`: the environment, and `env_file`.
-//!   `erlang`: the files and arguments in Erlang's syntax.
+//!   `erlang`: the files and arguments in Erlang's syntax. `includes`: the files that a line names.
 //! - `keys`: our setting for each key. `ignored`: the keys that have none.
 //! - `default_user`: the user that `default_user` and `default_pass` describe.
 
@@ -11,6 +11,7 @@ mod erlang;
 #[cfg(test)]
 mod formation_tests;
 mod ignored;
+mod includes;
 mod keys;
 #[cfg(test)]
 mod safety_tests;

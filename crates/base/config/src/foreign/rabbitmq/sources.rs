@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::erlang;
 use super::variables::RabbitmqVariables;
+use super::{erlang, includes};
 use crate::{ConfigError, text_file};
 
 const LONG_QUOTE: &str = "'''";
@@ -21,6 +21,12 @@ pub(super) struct ConfLine {
 #[derive(PartialEq, Eq)]
 pub(super) enum LineSyntax {
     Conf,
+    /// The value is the pattern, which matches this many files. Their lines follow.
+    Include {
+        files: usize,
+    },
+    /// The value names the file that has the real one, which is not read yet.
+    ValueInFile,
     Erlang {
         /// At the first line of a setting: the keys below which earlier lines do not count.
         replaces: Vec<String>,
@@ -170,7 +176,8 @@ fn conf_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 fn read_file(path: &Path) -> Result<Vec<ConfLine>, ConfigError> {
-    parse(path, &read_text(path)?, |name| std::env::var(name).ok())
+    let lines = parse(path, &read_text(path)?, |name| std::env::var(name).ok())?;
+    includes::resolve(path, lines)
 }
 
 fn read_text(path: &Path) -> Result<String, ConfigError> {
@@ -190,6 +197,15 @@ pub(super) fn parse(
     if erlang::is_erlang(path) {
         return erlang::parse(path, text);
     }
+    parse_conf(path, text, variable)
+}
+
+/// The same for the syntax of `rabbitmq.conf`. It reads no other file: see [`includes::resolve`].
+pub(super) fn parse_conf(
+    path: &Path,
+    text: &str,
+    variable: fn(&str) -> Option<String>,
+) -> Result<Vec<ConfLine>, ConfigError> {
     let mut lines = Vec::new();
     let mut numbered = (1..).zip(text.lines());
     while let Some((number, line)) = numbered.next() {
@@ -201,6 +217,14 @@ pub(super) fn parse(
             path: path.into(),
             message: format!("line {number}: {cause}"),
         };
+        let place = format!("{}:{number}", path.display());
+        if let Some(pattern) = includes::pattern_in(line) {
+            lines.push(ConfLine {
+                syntax: LineSyntax::Include { files: 0 },
+                ..ConfLine::new(place, &format!("include {pattern}"), pattern)
+            });
+            continue;
+        }
         let is_key = |key: &str| !key.is_empty() && !key.contains(char::is_whitespace);
         let pair = line.split_once('=');
         let Some((key, value)) = pair.filter(|(key, _)| is_key(key.trim_end())) else {
@@ -216,8 +240,17 @@ pub(super) fn parse(
                 .ok_or_else(|| wrong(format!("its {LONG_QUOTE} is not closed")))?,
             None => bare(value).to_owned(),
         };
+        if let Some(file) = value
+            .strip_prefix("$(<")
+            .and_then(|rest| rest.strip_suffix(')'))
+        {
+            lines.push(ConfLine {
+                syntax: LineSyntax::ValueInFile,
+                ..ConfLine::new(place, key.trim_end(), file.trim())
+            });
+            continue;
+        }
         let value = interpolate(&value, variable).map_err(wrong)?;
-        let place = format!("{}:{number}", path.display());
         lines.push(ConfLine::new(place, key.trim_end(), &value));
     }
     Ok(lines)
