@@ -30,6 +30,19 @@ pub const PROGRAMS: [MqttProgram; 6] = [
 /// A server with a certificate has users, and would admit no client without credentials.
 const ANONYMOUS: &[(&str, &str)] = &[("TROIKA__ACCESS__ANONYMOUS_NETWORKS", "127.0.0.0/8")];
 
+/// The scenario whose server has settings that the originals in the comparison lack.
+pub fn with_settings() -> Case {
+    const CONF: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mqtt/settings/rabbitmq.conf");
+    Case {
+        environment: &[
+            ("TROIKA__RABBITMQ__FILE", CONF),
+            ("TROIKA__MQTT__QUEUE_QOS0_MESSAGES", "false"),
+            ("TROIKA__MQTT__OFFLINE_SESSION_TIMEOUT", "500"),
+        ],
+        ..program(Python, "mqtt_settings", false).case()
+    }
+}
+
 const fn program(
     language: ProgramLanguage,
     name: &'static str,
