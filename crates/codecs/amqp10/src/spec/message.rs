@@ -133,6 +133,29 @@ impl<'a> Message<'a> {
         Ok(message)
     }
 
+    /// Like [`Message::scan`], for a request that is not passed on. Its sections may have any order, and the last of
+    /// each kind counts. The result has no bounds.
+    pub fn scan_in_any_order(bytes: &'a [u8]) -> Result<Self, Amqp10Malformed> {
+        let (mut message, mut decoder) = (Message::default(), Amqp10Decoder::new(bytes));
+        while !decoder.rest().is_empty() {
+            let section = decoder.rest();
+            let code = decoder.descriptor()?.code().unwrap_or_default();
+            match code {
+                descriptor::DATA..=descriptor::AMQP_VALUE => {
+                    message.body = Body::default();
+                    message.read_section(code, &mut decoder)?;
+                    let length = section.len() - decoder.rest().len();
+                    message.body.encoded = section.get(..length).unwrap_or_default();
+                }
+                descriptor::HEADER..=descriptor::APPLICATION_PROPERTIES | descriptor::FOOTER => {
+                    message.read_section(code, &mut decoder)?;
+                }
+                _ => return Err(Expected("a message section")),
+            }
+        }
+        Ok(message)
+    }
+
     /// The content of a single data section, or else all body sections.
     #[must_use]
     pub fn content_range(&self) -> Range<usize> {

@@ -390,3 +390,30 @@ fn a_new_token_ends_the_links_that_have_lost_their_right() {
         "transfer 9  settled; detach 0 amqp:unauthorized-access"
     );
 }
+
+#[test]
+fn the_sections_of_a_request_may_have_any_order() {
+    let node = &mut node();
+    let mut peer = manager(node);
+    let durable = [(Value::String("durable"), TRUE)];
+    for (method, body, status) in [
+        ("PUT", Value::Map(Map::of(&durable)), "201"),
+        ("GET", Value::Null, "200"),
+        ("DELETE", Value::Null, "200"),
+        ("GET", Value::Null, "404"),
+    ] {
+        let mut payload = Vec::new();
+        write_section(descriptor::AMQP_VALUE, body, &mut payload);
+        let properties = Properties {
+            subject: Some(method),
+            to: Some("/queues/orders"),
+            reply_to: Some("$me"),
+            ..Properties::default()
+        };
+        properties.encode(&mut payload);
+        let transfer = peer.new_transfer(REQUESTS);
+        peer.transfer(node, transfer, &payload);
+        let response = Message::scan(peer.messages.last().unwrap()).unwrap();
+        assert_eq!(response.properties.subject, Some(status), "{method}");
+    }
+}

@@ -124,7 +124,7 @@ struct ManagementTarget {
 impl TargetNode for ManagementTarget {
     fn rehearse(&self, payload: &[u8], _: &Amqp10Scope<'_, '_>, rehearsal: &Rehearsal<'_, '_>) {
         if payload.len() <= REQUEST_BYTES_MAX
-            && let Ok(message) = Message::scan(payload)
+            && let Ok(message) = Message::scan_in_any_order(payload)
             && let Ok(request) = ManagementRequest::read(&message)
         {
             rehearsal::rehearse(request, rehearsal);
@@ -146,7 +146,8 @@ impl TargetNode for ManagementTarget {
             return Err(Amqp10Error::new(condition::MESSAGE_SIZE_EXCEEDED, text)
                 .at(Limit::fixed("bytes of a management request")));
         }
-        let request = Message::scan(message.payload)?;
+        // RabbitMQ's client for Python puts a null body before the properties.
+        let request = Message::scan_in_any_order(message.payload)?;
         match self.requester(&request, session) {
             Ok(requester) => requester.proceed(begin(&request, scope), session, scope),
             Err(text) => session.fail(
