@@ -165,6 +165,9 @@ pub struct AnnotatedOutcome {
     pub outcome: DeliveryOutcome,
     /// They replace the earlier ones.
     pub annotations: Arc<[u8]>,
+    /// In a queue with [`ReturnOptions::first`](crate::topology::ReturnOptions::first), a returned message waits this
+    /// long, whatever the queue's own delay is.
+    pub delay_ms: Option<u64>,
     /// Answered only with a refusal. The outcome then applies without these annotations.
     pub token: Token,
 }

@@ -85,7 +85,15 @@ impl Dispatch {
             }
             // The node has passed the annotations to `annotate`.
             DeliveryOutcome::Annotated(annotated) => {
+                let delay_ms = annotated
+                    .delay_ms
+                    .filter(|_| known.return_rules().is_some());
+                let mut held = positions.to_vec();
+                held.retain(|at| self.is_held_by(session, queue, *at, shard_state));
                 self.settle(session, queue, positions, &annotated.outcome, shard_state);
+                if let Some(delay_ms) = delay_ms {
+                    self.replace_delay(queue, &held, delay_ms);
+                }
             }
             DeliveryOutcome::Expired => {
                 let reason = RemovalReason::EXPIRED;
@@ -104,6 +112,20 @@ impl Dispatch {
                         self.remove(queue, *position, reason, shard_state);
                     }
                 }
+            }
+        }
+    }
+
+    /// Sets the delay of those messages whose return is being logged.
+    fn replace_delay(&mut self, queue: QueueId, positions: &[Position], new_ms: u64) {
+        let Some(state) = self.queues.get_mut(&queue) else {
+            return;
+        };
+        for position in positions {
+            if let Some(OutstandingState::Returning { delay_ms }) =
+                state.outstanding.get_mut(position)
+            {
+                *delay_ms = new_ms;
             }
         }
     }

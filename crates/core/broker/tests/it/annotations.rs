@@ -32,6 +32,7 @@ fn annotate(
         outcome: DeliveryOutcome::Annotated(Box::new(AnnotatedOutcome {
             outcome: DeliveryOutcome::Release,
             annotations: annotations.into(),
+            delay_ms: None,
             token,
         })),
     });

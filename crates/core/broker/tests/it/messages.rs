@@ -220,6 +220,7 @@ impl ScriptWorld {
                 DeliveryOutcome::Annotated(Box::new(AnnotatedOutcome {
                     outcome,
                     annotations,
+                    delay_ms: None,
                     token,
                 }))
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use amqp10::{DeliveryState, Disposition, Outcome, Role, Value, write_disposition};
 use broker::command_batch::{AnnotatedOutcome, DeliveryOutcome, Positions};
-use broker::id::{Position, QueueId};
+use broker::id::{Millis, Position, QueueId};
 use formats::amqp10::delivery::merge_annotations;
 
 use super::unsettled::SentDelivery;
@@ -15,6 +15,11 @@ use crate::error::Amqp10Error;
 use crate::rabbitmq::consumer_timeout;
 use crate::scope::Amqp10Scope;
 use crate::session::Amqp10Session;
+
+/// In `modified`, it names the time of the next delivery from a quorum queue.
+const DELIVERY_TIME: &str = "x-opt-delivery-time";
+/// 100 years, as for delayed messages.
+const DELAY_MS_MAX: u64 = 100 * 365 * 24 * 3_600_000;
 
 impl Amqp10Session {
     pub fn disposition(
@@ -147,6 +152,7 @@ impl Amqp10Session {
         if outcome.is_none() && scope.client.is_dismissed {
             return scope.settle(queue, Positions::Many(positions), DeliveryOutcome::Release);
         }
+        let delay_ms = outcome.and_then(|it| asked_delay_ms(it, scope));
         let mut outcome = link
             .node
             .outcome(outcome.unwrap_or(&link.default_outcome), queue, scope);
@@ -159,6 +165,7 @@ impl Amqp10Session {
             outcome = DeliveryOutcome::Annotated(Box::new(AnnotatedOutcome {
                 outcome,
                 annotations: annotations.into(),
+                delay_ms,
                 token: Amqp10Token::Link(link.identity.number).into(),
             }));
         }
@@ -189,4 +196,17 @@ fn added_annotations(outcome: Option<&Outcome<'_>>) -> Vec<u8> {
         Value::Map(modified.message_annotations).encode(&mut encoded);
     }
     encoded
+}
+
+/// How long a returned message must wait. As in RabbitMQ, a time that has passed leaves the queue's own delay.
+fn asked_delay_ms(outcome: &Outcome<'_>, scope: &Amqp10Scope<'_, '_>) -> Option<u64> {
+    let Outcome::Modified(modified) = outcome else {
+        return None;
+    };
+    let due = match modified.message_annotations.get(DELIVERY_TIME)? {
+        Value::Timestamp(ms) => u64::try_from(ms).ok()?,
+        number => number.as_integer::<u64>()?,
+    };
+    let delay_ms = Millis(due).plus(scope.cx.ahead_ms).since(scope.cx.now);
+    (delay_ms > 0).then_some(delay_ms.min(DELAY_MS_MAX))
 }

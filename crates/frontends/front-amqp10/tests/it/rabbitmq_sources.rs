@@ -456,3 +456,43 @@ fn a_planned_stop_applies_no_default_outcome() {
         assert_eq!(counts(node, "f"), (left, 0), "{ending}");
     }
 }
+
+#[test]
+fn modified_names_the_time_of_a_retry_in_a_quorum_queue() {
+    let backing_off = [
+        QUORUM,
+        ("x-delayed-retry-type", Value::String("all")),
+        ("x-delayed-retry-min", Value::Int(100)),
+    ];
+    let [timestamp, long]: [fn(i64) -> Value<'static>; 2] = [Value::Timestamp, Value::Long];
+    for (arguments, typed, asked_ms, waited_ms) in [
+        (&backing_off[..], timestamp, 4000, 4000),
+        (&backing_off[..], timestamp, 50, 50),
+        (&backing_off[..], timestamp, -1, 100),
+        (&[QUORUM][..], long, 4000, 4000),
+        (&[][..], timestamp, 4000, 0),
+    ] {
+        let node = &mut node();
+        let mut peer = manager(node);
+        peer.declare(node, "jobs", arguments);
+        peer.attach(node, sender(0, "/queues/jobs"));
+        peer.publish(node, 0, &["work"]);
+        let mut worker = Amqp10Peer::open(node);
+        worker.attach(node, receiver(0, "/queues/jobs"));
+        assert_eq!(worker.flow(node, credit(0, 0, 9)), "transfer 0 work");
+        let due = typed(node.now().0.cast_signed() + asked_ms);
+        let annotations = [(Value::Symbol("x-opt-delivery-time"), due)];
+        let modified = amqp10::Modified {
+            message_annotations: Map::of(&annotations),
+            ..amqp10::Modified::default()
+        };
+        let mut frames = worker.settle(node, (0, 0), Outcome::Modified(modified));
+        if waited_ms > 0 {
+            node.advance_time(waited_ms - 1);
+            assert_eq!(frames + &worker.read(node), "", "{asked_ms}");
+            node.advance_time(1);
+            frames = worker.read(node);
+        }
+        assert_eq!(frames, "transfer 0 work", "{asked_ms}");
+    }
+}
