@@ -56,6 +56,11 @@ pub(crate) trait SourceNode {
         scope: &Amqp10Scope<'_, '_>,
     ) -> DeliveryOutcome;
 
+    /// For a link that names none.
+    fn default_outcome(&self) -> Outcome<'static> {
+        Outcome::Released
+    }
+
     /// What replaces the outcome `Reject` for messages that were redelivered so often.
     fn instead_of_rejection(
         &self,

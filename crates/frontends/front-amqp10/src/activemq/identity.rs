@@ -122,8 +122,8 @@ impl OutgoingLink {
     /// The client ends the link in order. Qpid JMS has then given an outcome to all that its application has seen.
     /// As in ActiveMQ, the prefetched rest is not counted as redelivered, whatever the default outcome says.
     pub fn spare_prefetched(&mut self, scope: &Amqp10Scope<'_, '_>) {
-        if scope.client.jms.follows_mapping && matches!(self.default_outcome, Outcome::Modified(_))
-        {
+        self.is_rest_unseen = scope.client.jms.follows_mapping;
+        if self.is_rest_unseen && matches!(self.default_outcome, Outcome::Modified(_)) {
             self.default_outcome = Outcome::Released;
         }
     }

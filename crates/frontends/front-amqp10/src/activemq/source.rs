@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use amqp10::{Attach, Filter, Map, Outcome, Source, Symbol};
+use amqp10::{Attach, Filter, Map, Modified, Outcome, Source, Symbol};
 use broker::command_batch::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, StreamStart,
 };
@@ -35,6 +35,14 @@ use crate::rabbitmq::filters::{self, FiltersInEffect};
 use crate::scope::Amqp10Scope;
 
 const COPY: Symbol<'static> = Symbol("copy");
+
+/// As in ActiveMQ, a delivery that ends without an outcome counts as failed.
+fn failed() -> Outcome<'static> {
+    Outcome::Modified(Modified {
+        delivery_failed: true,
+        ..Modified::default()
+    })
+}
 
 /// What a link asks for, in the terms of OpenWire.
 struct SourceRequest {
@@ -405,7 +413,7 @@ impl SourceTerminus {
                 default_outcome: Some(
                     asked
                         .default_outcome
-                        .map_or(Outcome::Released, |it| without_details(&it)),
+                        .map_or_else(failed, |it| without_details(&it)),
                 ),
                 dynamic_node_properties: Map::default(),
                 ..*asked
@@ -467,6 +475,10 @@ impl SourceNode for JmsSource {
                 DeliveryOutcome::ReleaseUntouched
             }
         }
+    }
+
+    fn default_outcome(&self) -> Outcome<'static> {
+        failed()
     }
 
     fn instead_of_rejection(

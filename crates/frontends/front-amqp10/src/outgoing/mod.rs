@@ -40,6 +40,8 @@ pub(crate) struct OutgoingLink {
     message_size_max: Option<u64>,
     /// For deliveries that end without an outcome.
     pub default_outcome: Outcome<'static>,
+    /// The link ends, and the application has seen none of its unsettled deliveries.
+    pub is_rest_unseen: bool,
     /// What earlier `modified` outcomes have added to the next delivery.
     next_annotations: Option<Arc<[u8]>>,
     pub counters: DeliveryCounters,
@@ -59,7 +61,9 @@ pub(crate) struct LinkConsumer {
 
 impl OutgoingLink {
     pub fn new(identity: AttachedLink, attach: &Attach<'_>, source: LinkSource) -> OutgoingLink {
-        let default_outcome = attach.source.and_then(|source| source.default_outcome);
+        let named = attach.source.and_then(|source| source.default_outcome);
+        let default_outcome =
+            named.map_or_else(|| source.node.default_outcome(), |it| without_details(&it));
         OutgoingLink {
             identity,
             node: source.node,
@@ -68,7 +72,8 @@ impl OutgoingLink {
             flow_properties: Vec::new(),
             sends_settled: attach.snd_settle_mode == SenderSettleMode::Settled,
             message_size_max: Some(attach.max_message_size).filter(|bytes| *bytes > 0),
-            default_outcome: default_outcome.map_or(Outcome::Released, |it| without_details(&it)),
+            default_outcome,
+            is_rest_unseen: false,
             next_annotations: None,
             counters: DeliveryCounters::default(),
             filters: source.filters,

@@ -153,9 +153,14 @@ impl Amqp10Session {
             return scope.settle(queue, Positions::Many(positions), DeliveryOutcome::Release);
         }
         let delay_ms = outcome.and_then(|it| asked_delay_ms(it, scope));
+        let may_be_seen = outcome.is_none() && !link.is_rest_unseen;
         let mut outcome = link
             .node
             .outcome(outcome.unwrap_or(&link.default_outcome), queue, scope);
+        // The client may have processed the message, so the next delivery must be flagged.
+        if may_be_seen && outcome == DeliveryOutcome::ReleaseUntouched {
+            outcome = DeliveryOutcome::Release;
+        }
         if let DeliveryOutcome::Reject { .. } = outcome
             && let Some(instead) = link.node.instead_of_rejection(queue, redeliveries, scope)
         {

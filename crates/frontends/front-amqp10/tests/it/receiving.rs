@@ -232,3 +232,29 @@ fn settled_deliveries_leave_the_queue_but_copies_and_oversized_ones_stay() {
     );
     assert_eq!(counts(node, "q"), (1, 0));
 }
+
+#[test]
+fn a_delivery_whose_receiver_has_died_comes_back_flagged() {
+    for (address, default_outcome, counts) in [
+        ("q", None, [0, 1, 2]),
+        ("queue://q", None, [0, 1, 2]),
+        ("queue://q", Some(Outcome::Released), [0, 1, 1]),
+        ("/queues/q", None, [0, 0, 0]),
+    ] {
+        let node = &mut node_with_messages(&["a"]);
+        for (turn, count) in counts.into_iter().enumerate() {
+            let mut peer = Amqp10Peer::open(node);
+            let mut attach = receiver(0, address);
+            attach.source = attach.source.map(|source| Source {
+                default_outcome,
+                ..source
+            });
+            peer.attach(node, attach);
+            assert_eq!(peer.flow(node, credit(0, 0, 1)), "transfer 0 a");
+            let header = Message::scan(&peer.messages[0]).unwrap().header;
+            let found = (header.first_acquirer, header.delivery_count);
+            assert_eq!(found, (turn == 0, count), "{address} {turn}");
+            node.disconnect(peer.session);
+        }
+    }
+}
