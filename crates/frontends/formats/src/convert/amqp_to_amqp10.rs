@@ -16,6 +16,7 @@ use super::from_amqp::{
     self, APPLICATION, GROUP, GROUP_SEQUENCE, LONG_CORRELATION_ID, LONG_MESSAGE_ID,
 };
 use super::to_amqp::{DEPTH_MAX, DROPPED, SERIALIZED};
+use super::to_amqp10::dropped_count;
 use super::vouched::VouchedName;
 use crate::amqp10::address::jms_kind_number;
 use crate::amqp10::annotations::{
@@ -89,10 +90,7 @@ pub(crate) fn write<'r>(
                 HeaderPlace::Dropped => dropped += 1,
             }
         }
-        let count = (
-            DROPPED,
-            (dropped > 0).then_some(Value::Long(dropped as i64)),
-        );
+        let count = (DROPPED, (dropped > 0).then(|| dropped_count(dropped)));
         for (name, value) in added.into_iter().chain([count]) {
             value
                 .into_iter()

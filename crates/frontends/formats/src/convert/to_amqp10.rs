@@ -1,5 +1,6 @@
 //! Converts a [`PortableMessage`] to AMQP 1.0, for delivery: the table of [`from_amqp10`](super::from_amqp10) in
-//! reverse. Qpid JMS chooses its classes by the annotations `x-opt-jms-…`.
+//! reverse. Qpid JMS chooses its classes by the annotations `x-opt-jms-…`. RabbitMQ adds none, and its stream client
+//! for Node.js cannot decode them, so in its dialect only a map or a list has its JMS type.
 //!
 //! Application properties cannot hold maps and lists, and symbols only ASCII. The annotation `x-troika-dropped` counts
 //! what is left out.
@@ -51,18 +52,20 @@ pub(crate) fn write<'r>(
             .filter(|text| !text.is_ascii())
             .count();
     head.write((portable.priority, head.envelope_ttl()), out, |map| {
-        head.add(JMS_TYPE, Value::Byte(kind), map);
+        if to.is_some() || matches!(kind, jms_type::MAP | jms_type::STREAM) {
+            head.add(JMS_TYPE, Value::Byte(kind), map);
+        }
         if let Some((_, kind)) = &to {
             head.add(JMS_DESTINATION, *kind, map);
         }
-        if let Some(reply) = &reply {
+        if let Some(reply) = reply.as_ref().filter(|_| to.is_some()) {
             head.add(JMS_REPLY_TO, jms_kind_number(reply.kind), map);
         }
         if let Some(value) = filter_value {
             head.add(FILTER_VALUE, Value::String(value), map);
         }
         if dropped > 0 {
-            head.add(DROPPED, Value::Long(dropped as i64), map);
+            head.add(DROPPED, dropped_count(dropped), map);
         }
     });
     let ids = [&portable.message_id, &portable.correlation_id]
@@ -110,6 +113,11 @@ fn write_application_properties(portable: &PortableMessage<'_>, out: &mut Vec<u8
                 }
             }
         });
+}
+
+/// The value of `x-troika-dropped`. RabbitMQ's stream client for Node.js cannot decode a long.
+pub(super) fn dropped_count(count: usize) -> Value<'static> {
+    Value::Int(i32::try_from(count).unwrap_or(i32::MAX))
 }
 
 fn is_nested(value: &PortableValue<'_>) -> bool {

@@ -1,6 +1,10 @@
 //! Messages on their way to other protocols and back.
 
+use mqtt::MqttProperty;
+
 use super::*;
+use crate::convert::PortableMessage;
+use crate::samples::RecordSample;
 
 #[test]
 fn both_versions_of_amqp_convert_directly() {
@@ -313,4 +317,40 @@ fn an_id_that_a_replier_copies_keeps_its_type() {
         TypedId::of_amqp(upper.as_bytes()).value(),
         Value::String(upper)
     );
+}
+
+#[test]
+fn a_reader_in_rabbitmqs_dialect_gets_no_annotations_of_jms() {
+    let names = |sample: &RecordSample| {
+        let bytes = deliver(&sample.record(), Amqp10Delivery::default());
+        let annotations = named(Message::scan(&bytes).unwrap().message_annotations);
+        Vec::from_iter(annotations.iter().map(|(name, _)| *name)).join(" ")
+    };
+    let request = RecordSample::published("a/b", &[MqttProperty::ResponseTopic("r")]);
+    for sample in [
+        request.through_openwire(),
+        request.through_rocketmq(),
+        request,
+    ] {
+        assert_eq!(names(&sample), "x-exchange x-routing-key");
+    }
+    let map = RecordSample::of_openwire(&PortableMessage {
+        body: PortableBody::Map(Vec::new()),
+        ..PortableMessage::default()
+    });
+    assert_eq!(names(&map), "x-opt-jms-msg-type x-exchange x-routing-key");
+}
+
+#[test]
+fn dropped_headers_are_counted_in_an_int() {
+    let headers = Table::new()
+        .with("list", vec![AmqpValue::from("a")])
+        .to_bytes();
+    let properties = BasicProperties {
+        headers: TableRef::parse(&headers).ok(),
+        ..BasicProperties::default()
+    };
+    let bytes = StoredSample::published(&properties.to_bytes().unwrap(), b"").delivered();
+    let annotations = Message::scan(&bytes).unwrap().message_annotations;
+    assert_eq!(annotations.get("x-troika-dropped"), Some(Value::Int(1)));
 }
