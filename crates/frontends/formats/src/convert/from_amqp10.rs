@@ -13,8 +13,9 @@
 //! | application properties | properties; `KEYS` is the keys |
 //! | a trace context among the annotations | properties |
 //!
-//! Lost: other annotations, the footer, `to`, `reply-to-group-id` and descriptors. Unsigned integers become the next
-//! wider signed type, UUIDs and the largest ulongs texts, and decimals bytes.
+//! Other annotations and `reply-to-group-id` reach only some protocols: see `amqp10_extras`. Lost: the footer, `to` and
+//! descriptors. Unsigned integers become the next wider signed type, UUIDs and the largest ulongs texts, and decimals
+//! bytes.
 
 use std::borrow::Cow;
 
@@ -26,7 +27,7 @@ use broker::streams::FILTER_VALUE;
 use super::from_amqp::{KEYS, plain_body, text_or_bytes};
 use super::to_amqp::SERIALIZED;
 use super::to_openwire::DROPPED;
-use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
+use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination, amqp10_extras};
 use crate::amqp10::address::{jms_kind, reply_destination};
 use crate::amqp10::annotations::{JMS_REPLY_TO, JMS_TYPE, JOB_NOTE, jms_type};
 use crate::amqp10::chunks::{added_filter_value, scan_vouched};
@@ -42,7 +43,11 @@ const DEPTH_MAX: usize = 16;
 /// Converts a stored AMQP 1.0 record. An unreadable one becomes its bare bytes.
 pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     match scan_vouched(record) {
-        Ok(message) => of_scanned(&message, record),
+        Ok(message) => {
+            let mut portable = of_scanned(&message, record);
+            portable.amqp10_fields = amqp10_extras::for_jms(&message, &portable);
+            portable
+        }
         Err(_) => of_raw(record),
     }
 }
@@ -66,6 +71,7 @@ pub(super) fn of_scanned<'a>(message: &Message<'a>, record: &Record<'a>) -> Port
         body,
         persistent: envelope.persistent,
         mqtt_qos: None,
+        amqp10_fields: Vec::new(),
         priority: envelope.priority,
         message_id: jms_text(fields.message_id),
         correlation_id: jms_text(fields.correlation_id),
@@ -215,6 +221,11 @@ fn data_body<'a>(message: &Message<'a>, jms: Option<i8>) -> PortableBody<'a> {
         _ if is_serialized(message) => PortableBody::Object(content),
         _ => plain_body(content, kind, encoding),
     }
+}
+
+/// `None` for a map, a list or an array.
+pub(super) fn simple_value(value: Value<'_>) -> Option<PortableValue<'_>> {
+    ValueBudget(2).value(value, DEPTH_MAX)
 }
 
 /// How many more values may be converted.

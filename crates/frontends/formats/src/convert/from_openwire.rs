@@ -53,6 +53,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
         body,
         persistent: envelope.persistent,
         mqtt_qos: None,
+        amqp10_fields: Vec::new(),
         priority: envelope.priority,
         message_id: message
             .message_id

@@ -6,6 +6,7 @@
 //! PortableMessage<'a>`; each `to_<protocol>` module writes one for delivery. The two versions of AMQP have more in
 //! common than that form holds, so they also convert directly.
 
+mod amqp10_extras;
 pub(crate) mod amqp10_to_amqp;
 pub(crate) mod amqp_to_amqp10;
 pub mod from_amqp;
@@ -38,6 +39,8 @@ pub struct PortableMessage<'a> {
     pub persistent: bool,
     /// Only JMS clients see it.
     pub mqtt_qos: Option<u8>,
+    /// The fields of an AMQP 1.0 message that only JMS clients see, under ActiveMQ's names.
+    pub amqp10_fields: Vec<(Cow<'a, str>, PortableValue<'a>)>,
     pub priority: Option<u8>,
     pub message_id: Option<Cow<'a, str>>,
     pub correlation_id: Option<Cow<'a, str>>,

@@ -12,6 +12,7 @@ impl PortableMessage<'_> {
             body: owned_body(self.body),
             persistent: self.persistent,
             mqtt_qos: self.mqtt_qos,
+            amqp10_fields: owned_members(self.amqp10_fields),
             priority: self.priority,
             message_id: self.message_id.map(owned_text),
             correlation_id: self.correlation_id.map(owned_text),

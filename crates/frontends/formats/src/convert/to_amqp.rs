@@ -244,6 +244,7 @@ mod tests {
             body: PortableBody::Text("grüße".into()),
             persistent: true,
             mqtt_qos: None,
+            amqp10_fields: Vec::new(),
             priority: Some(7),
             message_id: Some("id".into()),
             correlation_id: Some("corr".into()),

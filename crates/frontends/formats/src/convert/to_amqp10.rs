@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use amqp10::{Amqp10Encoder, Properties, Symbol, Timestamp, Value, descriptor};
 use broker::streams::FILTER_VALUE;
 
+use super::amqp10_extras::Amqp10Extras;
 use super::from_amqp::KEYS;
 use super::from_mqtt::MQTT_QOS;
 use super::to_amqp::{DROPPED, SERIALIZED};
@@ -19,6 +20,7 @@ use crate::amqp10::address::jms_kind_number;
 use crate::amqp10::annotations::{DeliveryHead, JMS_DESTINATION, JMS_REPLY_TO, JMS_TYPE, jms_type};
 use crate::amqp10::delivery::ConvertedBody;
 use crate::amqp10::ids::TypedId;
+use crate::language::StoredLanguage;
 
 /// Appends the sections before the body.
 pub(crate) fn write<'r>(
@@ -28,6 +30,11 @@ pub(crate) fn write<'r>(
 ) -> ConvertedBody<'r> {
     let (kind, body) = body(std::mem::take(&mut portable.body));
     let to = head.destination();
+    let extras = match head.envelope.language {
+        id if id == StoredLanguage::Openwire.id() => Amqp10Extras::of_jms(&mut portable),
+        id if id == StoredLanguage::Mqtt.id() && to.is_none() => Amqp10Extras::of_mqtt(&portable),
+        _ => Amqp10Extras::default(),
+    };
     let filter_value = head.envelope.filter_value;
     if filter_value.is_some() {
         portable.properties.retain(|(name, _)| name != FILTER_VALUE);
@@ -64,6 +71,13 @@ pub(crate) fn write<'r>(
         if let Some(value) = filter_value {
             head.add(FILTER_VALUE, Value::String(value), map);
         }
+        for (name, value) in extras
+            .annotations
+            .iter()
+            .filter(|(name, _)| head.keeps(name))
+        {
+            write_value(value, map.value(Value::Symbol(name)));
+        }
         if dropped > 0 {
             head.add(DROPPED, dropped_count(dropped), map);
         }
@@ -91,7 +105,7 @@ pub(crate) fn write<'r>(
             .group_sequence
             .filter(|it| *it != 0)
             .map(i32::cast_unsigned),
-        reply_to_group_id: None,
+        reply_to_group_id: extras.reply_to_group_id.as_deref(),
     };
     properties.encode(out);
     if portable.keys.is_some() || !portable.properties.is_empty() {

@@ -10,7 +10,8 @@
 //! | correlation id | correlation data: the bytes that its text form stands for |
 //! | reply to a topic; property `x-reply-to-topic`; `TROIKA_REPLY_TO` with `topic://` | response topic |
 //! | group, group sequence, keys | user properties `JMSXGroupID`, `JMSXGroupSeq`, `KEYS` |
-//! | texts, numbers, booleans and timestamps | user properties |
+//! | texts, numbers, booleans; timestamps; null | user properties; in seconds; empty |
+//! | annotations of AMQP 1.0 | user properties |
 //!
 //! The user property `x-troika-dropped` counts other properties, texts that MQTT cannot hold, and a reply address that
 //! is no topic. Lost: message id, kind, user, timestamp, priority and content encoding.
@@ -27,7 +28,7 @@ use super::from_mqtt::{MQTT_QOS, REPLY_TO_TOPIC};
 use super::to_amqp::{DROPPED, JSON, LONG_REPLY_TO, SERIALIZED};
 use super::to_rocketmq::{REPLY_TO, scalar_text};
 use super::vouched::VouchedName;
-use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination, json};
+use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination, amqp10_extras, json};
 use crate::amqp10::address::{TOPICS, reply_destination};
 use crate::amqp10::ids::TypedId;
 use crate::language::StoredLanguage;
@@ -53,6 +54,9 @@ pub(crate) fn of_portable<'r>(
     mapping: TopicMapping,
     exchange: &str,
 ) -> MqttDelivery<'r> {
+    if StoredLanguage::of(record) == StoredLanguage::Amqp10 {
+        amqp10_extras::add_for_mqtt(record, &mut portable);
+    }
     let mut writer = MqttPropertiesWriter::default();
     let payload = writer.payload(
         std::mem::take(&mut portable.body),
@@ -94,15 +98,10 @@ pub(crate) fn of_portable<'r>(
             (RETAIN, _) => retain = scalar_text(value) == "true",
             (LONG_CORRELATION_ID, PortableValue::Bytes(_)) if writer.has_correlation_data => {}
             _ if VouchedName::of(name).is_some() => {}
-            (
-                _,
-                PortableValue::Null
-                | PortableValue::Bytes(_)
-                | PortableValue::Map(_)
-                | PortableValue::List(_),
-            ) => {
+            (_, PortableValue::Bytes(_) | PortableValue::Map(_) | PortableValue::List(_)) => {
                 writer.dropped += 1;
             }
+            (_, PortableValue::Timestamp(at)) => writer.user(name, &(at.0 / 1000).to_string()),
             _ => writer.user(name, &scalar_text(value)),
         }
     }

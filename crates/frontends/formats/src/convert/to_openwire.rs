@@ -13,6 +13,7 @@
 //! | reply to an address | property `TROIKA_REPLY_TO` |
 //! | keys, content type and encoding | `KEYS`, `TROIKA_CONTENT_TYPE`, `TROIKA_CONTENT_ENCODING` |
 //! | MQTT's QoS | property `ActiveMQ.MQTT.QoS` |
+//! | further fields of AMQP 1.0 | properties `JMS_AMQP_…` |
 //! | timestamp, else when it was received | JMSTimestamp |
 //! | properties | properties, types kept; a timestamp is a long of milliseconds |
 //!
@@ -111,7 +112,7 @@ fn without_content<'a>(
             None
         }
     };
-    for (key, scalar) in &portable.properties {
+    for (key, scalar) in portable.amqp10_fields.iter().chain(&portable.properties) {
         if !VouchedName::is_claim_in(StoredLanguage::Openwire, key) {
             fields.add(key, value(scalar));
         }

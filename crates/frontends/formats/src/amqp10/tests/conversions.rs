@@ -4,6 +4,8 @@ use mqtt::MqttProperty;
 
 use super::*;
 use crate::convert::PortableMessage;
+use crate::mqtt::delivery::MqttDelivery;
+use crate::mqtt::topics::TopicMapping;
 use crate::samples::RecordSample;
 
 #[test]
@@ -353,4 +355,62 @@ fn dropped_headers_are_counted_in_an_int() {
     let bytes = StoredSample::published(&properties.to_bytes().unwrap(), b"").delivered();
     let annotations = Message::scan(&bytes).unwrap().message_annotations;
     assert_eq!(annotations.get("x-troika-dropped"), Some(Value::Int(1)));
+}
+
+#[test]
+fn jms_clients_get_and_set_further_fields_under_activemqs_names() {
+    let mut sent = sample();
+    sent.annotations = &[
+        ("x-own", Value::Int(1)),
+        ("x-opt-delivery-delay", Value::Int(5)),
+        ("x-routing-key", Value::String("forged")),
+    ];
+    sent.properties.reply_to_group_id = Some("replies");
+    let stored = sent.stored().through_openwire();
+    let mut properties = portable(&stored.record()).properties;
+    properties.retain(|(name, _)| name.starts_with("JMS_AMQP_"));
+    let expected = [
+        (
+            "JMS_AMQP_ContentType".into(),
+            PortableValue::Text("text/plain".into()),
+        ),
+        (
+            "JMS_AMQP_ReplyToGroupID".into(),
+            PortableValue::Text("replies".into()),
+        ),
+        ("JMS_AMQP_MA_x-own".into(), PortableValue::Int(1)),
+    ];
+    assert_eq!(properties, expected);
+
+    let bytes = stored.delivered_to_jms();
+    let back = Message::scan(&bytes).unwrap();
+    assert_eq!(back.message_annotations.get("x-own"), Some(Value::Int(1)));
+    assert_eq!(back.properties.content_type, Some(Symbol("text/plain")));
+    assert_eq!(back.properties.reply_to_group_id, Some("replies"));
+    assert_eq!(back.application_properties.get("JMS_AMQP_MA_x-own"), None);
+}
+
+#[test]
+fn annotations_are_the_user_properties_of_mqtt() {
+    let users = |record: &Record<'_>| {
+        let delivery = MqttDelivery::of(record, TopicMapping::Swap, "amq.topic");
+        let users = delivery.properties().users();
+        Vec::from_iter(users.map(|(name, value)| format!("{name}={value}")))
+    };
+    let sent = SentSections {
+        annotations: &[
+            ("x-own", Value::Int(1)),
+            ("x-basic-type", Value::String("t")),
+        ],
+        application: &[("none", Value::Null), ("at", Value::Timestamp(5_000))],
+        ..SentSections::default()
+    };
+    assert_eq!(users(&sent.stored().record()), ["none=", "at=5", "x-own=1"]);
+
+    let copy = RecordSample::published("a/b", &[MqttProperty::User("x-own", "1")]).through_amqp10();
+    let annotations = Message::scan(copy.record().native)
+        .unwrap()
+        .message_annotations;
+    assert_eq!(annotations.get("x-own"), Some(Value::String("1")));
+    assert_eq!(users(&copy.record()), ["x-own=1"]);
 }
