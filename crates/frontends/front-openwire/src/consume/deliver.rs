@@ -5,17 +5,17 @@ use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::id::{MessageRef as Name, Millis};
 use broker::message_group::InMessageGroup;
-use broker::record::Record;
+use broker::record::{Envelope, Record};
 use broker::shared_bytes::SharedBytes;
 use declarations::activemq::dead_letter::add_dead_letter_properties;
-use declarations::activemq::names::dead_letter;
+use declarations::activemq::names::{TOPICS, dead_letter};
 use formats::convert;
 use formats::language::StoredLanguage;
 use formats::openwire::part_label::{address_to_part, destination_of_part};
 use jms::{ConsumerKey, delayed_redeliveries, forwarding_topic, redelivery_counter};
 use openwire::{
-    CanonicalMessageRef, Destination, Message, MessageDispatch, MessageIdRef, OpenwireCommand,
-    ProducerIdRef, Stamp, Unencodable, decode_canonical,
+    CanonicalMessageRef, Destination, DestinationKind, Message, MessageDispatch, MessageIdRef,
+    OpenwireCommand, ProducerIdRef, Stamp, TIGHT_STRING_BYTES_MAX, Unencodable, decode_canonical,
 };
 use stomp::StompWriter;
 
@@ -205,7 +205,7 @@ impl OpenwireConsumer {
                     message
                 }
             };
-            message.destination = Some(destination.clone());
+            address_converted(&mut message, &record.envelope, &destination);
             (
                 message,
                 destination,
@@ -326,5 +326,31 @@ pub(crate) fn readdress(message: &mut Message<'_>, destination: &Destination) {
     if message.destination.as_ref() != Some(destination) {
         let before = message.destination.replace(destination.clone());
         message.original_destination = before;
+    }
+}
+
+/// Like [`readdress`], for a message of another protocol. Its envelope says where it was sent.
+pub(crate) fn address_converted(
+    message: &mut Message<'_>,
+    envelope: &Envelope<'_>,
+    destination: &Destination,
+) {
+    message.destination = Some(destination.clone());
+    let kind = match envelope.address {
+        TOPICS => DestinationKind::Topic,
+        "" if destination.kind == DestinationKind::Queue => DestinationKind::Queue,
+        _ => return,
+    };
+    let is_there =
+        kind == destination.kind && destination.physical_name.as_bytes() == envelope.key.as_bytes();
+    // A client fails at an empty name, and reads options and lists in others. A dead letter has a new key.
+    if !is_there
+        && envelope.deaths.is_empty()
+        && !envelope.key.trim().is_empty()
+        && !envelope.key.contains([',', '?'])
+    {
+        let original = Destination::new(kind, envelope.key);
+        let fits = original.physical_name.as_bytes().len() <= TIGHT_STRING_BYTES_MAX;
+        message.original_destination = fits.then_some(original);
     }
 }

@@ -30,7 +30,7 @@ use super::recent_keys::{RecentKeys, key_of};
 use super::relayed_subscriptions::RelayedSubscriptions;
 use super::{NetworkPeer, quoted};
 use crate::consume::consumers::OpenwireConsumers;
-use crate::consume::deliver::{readdress, settle_delivery};
+use crate::consume::deliver::{address_converted, readdress, settle_delivery};
 use crate::limits::PREFETCH_MAX;
 use crate::settings::OpenwireSettings;
 use crate::wire::scope::OpenwireScope;
@@ -343,7 +343,7 @@ impl Forwarder {
                 producer.connection_id =
                     format!("{}-{}", to_openwire::FOREIGN_PRODUCER, self.own).into();
             }
-            message.destination = Some(destination);
+            address_converted(&mut message, &record.envelope, &destination);
             message
         };
         add_dead_letter_properties(&mut message, &record.envelope);

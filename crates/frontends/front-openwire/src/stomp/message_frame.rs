@@ -20,7 +20,7 @@ use super::StompOutput;
 use super::acknowledge::ACK_SEPARATOR;
 use super::destination::{ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
 use super::subscriptions::{StompAckMode, StompDelivery};
-use crate::consume::deliver::readdress;
+use crate::consume::deliver::{address_converted, readdress};
 use crate::consume::dispatched::DispatchedId;
 use crate::stomp::advisory_forms;
 
@@ -108,7 +108,11 @@ impl StompOutput {
         let topic = || message.destination.clone().filter(|to| to.kind.is_topic());
         let destination = queue.or_else(topic);
         let destination = destination.unwrap_or_else(|| Destination::topic(envelope.key));
-        readdress(&mut message, &destination);
+        if StoredLanguage::of(record) == StoredLanguage::Openwire {
+            readdress(&mut message, &destination);
+        } else {
+            address_converted(&mut message, envelope, &destination);
+        }
         add_dead_letter_properties(&mut message, envelope);
         stamp.apply(&mut message);
         let sequence = stamp.broker_sequence_id.unwrap_or(0);
