@@ -240,7 +240,15 @@ impl StompScan {
             return Err(StompMalformed::TooManyHeaders { max: self.headers });
         } else {
             let (name, value) = split_header(line).ok_or(StompMalformed::ColonMissing)?;
-            if self.content_length.is_none() && name.trim_ascii() == CONTENT_LENGTH.as_bytes() {
+            // Some clients answer a message with all its headers, such as an ACK with its `content-length`.
+            let has_body = matches!(
+                self.command,
+                Some(StompCommand::Send | StompCommand::Message | StompCommand::Error)
+            );
+            if has_body
+                && self.content_length.is_none()
+                && name.trim_ascii() == CONTENT_LENGTH.as_bytes()
+            {
                 let digits = str::from_utf8(value.trim_ascii()).ok();
                 let length = digits.and_then(|digits| digits.parse().ok());
                 self.content_length = Some(length.ok_or(StompMalformed::ContentLength)?);

@@ -51,6 +51,8 @@ fn frames_are_decoded() {
         ),
         (b"SEND\na:\xff\n\n\xff\0", "SEND[a=\u{FFFD}]\\xff"),
         (b"SEND\ncontent-length:3\n\na\0b", "incomplete"),
+        (b"ACK\ncontent-length:3\n\n\0", "ACK[content-length=3]"),
+        (b"NACK\ncontent-length:x\n\n\0", "NACK[content-length=x]"),
     ] {
         assert_eq!(decoded(bytes, V1_2).as_deref(), Ok(expected));
     }
