@@ -107,7 +107,8 @@ impl ClusterClients {
         if self.options.update_cluster_clients && self.nodes.are_shown_to(peer) {
             nodes.extend(reachable(&self.nodes).filter_map(|node| url(node, peer, tls)));
         }
-        if nodes.is_empty() && self.had_peers {
+        let is_alone = self.options.update_cluster_clients && self.nodes.nodes.len() <= 1;
+        if nodes.is_empty() && (is_alone || self.had_peers) {
             let scheme = if is_encrypted { "ssl" } else { "tcp" };
             let dialled = SocketAddr::new(peer.reached_ip(), peer.local.port());
             nodes.push(format!("{scheme}://{dialled}"));

@@ -80,13 +80,13 @@ const ALL: &str = "ConnectionControl tcp://10.0.0.9:9,tcp://10.0.0.2:5672,tcp://
 const WITHOUT_B: &str = "ConnectionControl tcp://10.0.0.9:9,tcp://10.0.0.3:5672";
 
 #[test]
-fn a_broker_lists_the_peers_to_which_it_forwards() {
+fn a_broker_lists_itself_and_the_peers_to_which_it_forwards() {
     let network = &mut network(updating());
     assert_eq!(
         [A, B, C].map(|at| client(network, at, "x").1),
         [
             ALL,
-            "ConnectionControl",
+            "ConnectionControl tcp://10.0.0.9:9",
             "ConnectionControl tcp://10.0.0.9:9,tcp://10.0.0.1:7001"
         ]
     );
