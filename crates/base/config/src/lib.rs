@@ -14,6 +14,7 @@ mod broker_names;
 mod cluster;
 mod definitions;
 mod discovery;
+pub mod earlier_dialect;
 mod effective;
 mod error;
 mod flags;
@@ -452,6 +453,9 @@ impl ServerConfig {
         trust_sources.has_rabbitmq = node.is_some()
             || !translation.keys.is_empty()
             || conf.as_ref().is_some_and(|conf| conf.is_file());
+        let names_dialect = node.is_some()
+            || keys::is_set(&table, earlier_dialect::KEY)
+            || translation.get(earlier_dialect::KEY).is_some();
         let source = rabbitmq_plugins::rabbitmq_source(conf.as_deref(), &environment);
         let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
         let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
@@ -504,6 +508,9 @@ impl ServerConfig {
         config.warnings = warnings;
         config.foreign = foreign;
         config.trust_sources = trust_sources;
+        if !names_dialect {
+            config.keep_earlier_dialect();
+        }
         config.rabbitmq.file = conf;
         open_defaults.close(&mut config);
         if let Some(data) = &image {

@@ -272,7 +272,9 @@ fn set_aside(disk: &dyn Disk, data_dir: &Path) -> Result<(), BackupError> {
             disk.sync_dir(&replaced)?;
             disk.sync_dir("")?;
         }
-        names.retain(|name| name != "lock" && name != member::FILE);
+        names.retain(|name| {
+            !["lock", member::FILE, config::earlier_dialect::MARK].contains(&&**name)
+        });
         names.sort_by_key(|name| name != "node" && name != store::REWRITE_MARK);
         let dirs = ["log", store::REWRITE_DRAFT].map(String::from).into_iter();
         names.extend(dirs.filter(|dir| data_dir.join(dir).exists()));

@@ -154,3 +154,24 @@ fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
         }
     }
 }
+
+#[test]
+fn a_directory_of_e13c1b2e_keeps_its_dialect_of_stomp() {
+    for (release, dialect) in [("e13c1b2e", "activemq"), ("b3e03e10", "rabbitmq")] {
+        let dir = tempfile::tempdir().unwrap();
+        copy(
+            &fixture(&format!("{release}/first-run")),
+            &dir.path().join("data"),
+        );
+        for _ in 0..2 {
+            let mut command = command(dir.path());
+            command
+                .args(["--stomp-port", "0"])
+                .env("RABBITMQ_DEFAULT_USER", "app");
+            let mut server = OperatorServer::of(command, dir.path().join("log"));
+            server.ready();
+            server.says(&format!("dialects of STOMP: {dialect} at stomp"));
+            server.process.end();
+        }
+    }
+}

@@ -140,6 +140,11 @@ impl Server {
             disk,
             unlocked,
         } = lock;
+        if let Err(error) = config::earlier_dialect::write_mark(&config.data_dir.0) {
+            tracing::warn!(
+                "cannot note that the data comes from e13c1b2e, so set listeners.stomp_dialect: {error}"
+            );
+        }
         joining::complete(disk.clone())?;
         let (config, mut replication) = match config.replication.role {
             Some(_) => {

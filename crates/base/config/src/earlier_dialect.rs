@@ -1,0 +1,112 @@
+//! A data directory of release e13c1b2e keeps the dialect of STOMP that it had there.
+//!
+//! In that release, only `troika rabbitmq-server` and the keys of RabbitMQ's STOMP plugins chose RabbitMQ's dialect.
+//! Since b3e03e10, all of RabbitMQ's files and variables do. A directory that b3e03e10 has run keeps that rule.
+//!
+//! Caveat: neither a backup nor the copy of a new member has the mark.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use crate::{ConfiguredDialect, ServerConfig};
+
+pub(crate) const KEY: &str = "listeners.stomp_dialect";
+/// An empty file in the data directory.
+pub const MARK: &str = "from-e13c1b2e";
+
+/// Every later release writes `log/synced` when it opens the log. A restored backup lacks that file, too, but also
+/// those that only a running server writes.
+fn was_last_run_by_it(data_dir: &Path) -> bool {
+    let has = |name: &str| data_dir.join(name).exists();
+    has("node") && !has("log/synced") && (has("changes.log") || has("member"))
+}
+
+/// Must be called before the log is opened, which ends the evidence.
+pub fn write_mark(data_dir: &Path) -> io::Result<()> {
+    if was_last_run_by_it(data_dir) {
+        File::create(data_dir.join(MARK))?.sync_all()?;
+        File::open(data_dir)?.sync_all()?;
+    }
+    Ok(())
+}
+
+impl ServerConfig {
+    /// For settings that name no dialect by the rules of e13c1b2e.
+    pub(crate) fn keep_earlier_dialect(&mut self) {
+        let data_dir = self.data_dir.0.as_path();
+        // In this order, a standby cannot miss both while the active server starts.
+        if self.listeners.stomp_dialect == ConfiguredDialect::Rabbitmq
+            && (was_last_run_by_it(data_dir) || data_dir.join(MARK).exists())
+        {
+            self.listeners.stomp_dialect = ConfiguredDialect::Activemq;
+            self.foreign.places.retain(|(key, _)| *key != KEY);
+            self.warnings.push(format!(
+                "STOMP keeps ActiveMQ's dialect, because the data directory comes from release e13c1b2e; set {KEY}, \
+                 or a new node or a restored backup speaks RabbitMQ's"
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::ConfiguredDialect::{Activemq, Rabbitmq};
+
+    fn directory(files: &str) -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("log")).unwrap();
+        for name in files.split_whitespace() {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        dir
+    }
+
+    fn dialect(dir: &Path, text: &str) -> ConfiguredDialect {
+        let variables = [
+            ("RABBITMQ_DEFAULT_USER", "app"),
+            ("TROIKA__DATA_DIR", dir.to_str().unwrap()),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let config = ServerConfig::parse(Path::new("troika.toml"), text, variables, []);
+        config.unwrap().listeners.stomp_dialect
+    }
+
+    #[test]
+    fn only_a_directory_of_that_release_keeps_its_dialect() {
+        for (files, expected) in [
+            ("", Rabbitmq),
+            ("node", Rabbitmq),
+            ("node changes.log log/synced", Rabbitmq),
+            ("node changes.log", Activemq),
+            ("node member", Activemq),
+        ] {
+            let dir = directory(files);
+            assert_eq!(dialect(dir.path(), ""), expected, "{files}");
+            write_mark(dir.path()).unwrap();
+            fs::write(dir.path().join("log/synced"), "").unwrap();
+            assert_eq!(dialect(dir.path(), ""), expected, "{files}");
+        }
+    }
+
+    #[test]
+    fn what_chose_rabbitmqs_dialect_there_still_does() {
+        let dir = directory("node changes.log");
+        assert_eq!(
+            dialect(dir.path(), "listeners.stomp_dialect = 'rabbitmq'"),
+            Rabbitmq
+        );
+        let conf = dir.path().join("rabbitmq.conf");
+        for (line, expected) in [
+            ("heartbeat = 30", Activemq),
+            ("stomp.listeners.tcp.1 = 61613", Rabbitmq),
+        ] {
+            fs::write(&conf, line).unwrap();
+            let text = format!("rabbitmq.file = '{}'", conf.display());
+            assert_eq!(dialect(dir.path(), &text), expected, "{line}");
+        }
+    }
+}
