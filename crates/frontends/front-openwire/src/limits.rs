@@ -21,9 +21,6 @@ pub(crate) const BLOCKED_UNAWAITED_BYTES_MAX: usize = 256 << 10;
 /// The global id and the branch qualifier of an Xid, each. The XA specification allows 64.
 pub(crate) const XID_PART_BYTES_MAX: usize = 128;
 
-/// Per consumer: the advisories that wait for the acknowledgement of their messages. Further ones are not sent.
-pub(crate) const CONSUMED_ADVISORY_BYTES_MAX: usize = 1 << 20;
-
 /// Messages that one retroactive subscription recovers; held in memory until they are stored again.
 pub(crate) const RECOVERED_BYTES_MAX: usize = 64 << 20;
 

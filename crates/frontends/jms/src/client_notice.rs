@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use broker::id::SessionId;
+use broker::id::{QueueId, SessionId};
 use declarations::activemq::destination::DestinationName;
 use openwire::{ConnectionInfo, ConsumerInfo, DestinationInfo};
 
 use crate::advisory::Advisory;
+use crate::statistics::StatisticsRequest;
 
 /// The host takes all notices when it finishes a batch. A number is that of a consumer in its connection.
 pub enum ClientNotice {
@@ -19,4 +20,19 @@ pub enum ClientNotice {
     /// Also ends its consumers.
     Disconnected(SessionId),
     Advised(Advisory),
+    /// Only if a plugin or a policy needs deliveries, like `Settled`.
+    Delivered(SessionId, u64, ForeignDelivery),
+    /// A delivery was settled; `true` if it was acknowledged.
+    Settled(SessionId, u64, bool),
+    Statistics(Box<StatisticsRequest>),
+}
+
+pub struct ForeignDelivery {
+    pub queue: QueueId,
+    /// The time since the broker has received the message.
+    pub waited_ms: u64,
+    /// It was acknowledged when it was sent.
+    pub is_settled: bool,
+    /// Its destination, if the policy there advises of slow consumers.
+    pub watches_window: Option<DestinationName>,
 }

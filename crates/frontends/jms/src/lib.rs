@@ -44,6 +44,7 @@ mod scheduled_job;
 mod selection;
 mod settings;
 mod state;
+pub mod statistics;
 mod stomp_queues;
 mod subscription;
 mod temporaries;
@@ -57,13 +58,16 @@ pub use advisory::messages::{MessageEvent, RoutedJmsMessage, destination_in};
 pub use advisory::{
     Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
 };
-pub use client_notice::ClientNotice;
+pub use client_notice::{ClientNotice, ForeignDelivery};
 pub use composite_routes::{CompositeRecord, CompositeRoutes, RoutedPart};
 pub use flow_control::system_usage::{SystemLimits, SystemStore};
 pub use flow_control::{SpaceRequest, SpaceVerdict};
 pub use housekeeping::HOUSEKEEPING_SESSION;
 pub use job_request::{JobRequest, is_management};
-pub use limits::{ATTACHMENTS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
+pub use limits::{
+    ATTACHMENTS_MAX, CONSUMED_ADVISORY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX,
+    TRANSACTIONS_MAX,
+};
 pub use redelivery::{
     RedeliveryPlugin, RedeliveryPolicy, delayed_redeliveries, redelivery_counter,
 };

@@ -27,3 +27,6 @@ pub(crate) const USER_CONSUMERS_MAX: usize = 1_000_000;
 /// Messages waiting for a topic consumer beyond its window, without a policy; older ones are
 /// dropped. Same as `pendingMessageLimitStrategy` in ActiveMQ's default configuration.
 pub(crate) const PENDING_MAX: u64 = 1_000;
+
+/// The MessageConsumed advisories of one consumer that wait for its acknowledgements.
+pub const CONSUMED_ADVISORY_BYTES_MAX: usize = 1 << 20;

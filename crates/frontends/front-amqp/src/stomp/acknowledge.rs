@@ -129,6 +129,14 @@ impl StompAdapter {
         };
         while let Some(tag) = subscription.unsettled.range(first..=last).next().copied() {
             subscription.unsettled.remove(&tag);
+            if self.jms.reports_deliveries {
+                let is_acknowledged = named.settlement == Settlement::Acknowledge;
+                (subscription.unconsumed).settle(
+                    (conn.session, named.subscription, tag),
+                    is_acknowledged,
+                    scope,
+                );
+            }
             settle_one(tag, named.settlement, conn, scope);
         }
     }

@@ -57,6 +57,11 @@ impl<'a> RabbitmqDestination<'a> {
         })
     }
 
+    /// Reads another header than `destination`.
+    pub fn named(text: &'a str) -> AdapterResult<RabbitmqDestination<'a>> {
+        RabbitmqDestination::parse(text, |_| false)
+    }
+
     fn parse(
         text: &'a str,
         exists: impl Fn(Resource<'_>) -> bool,

@@ -20,6 +20,7 @@ use stomp::StompFrame;
 
 use super::error::{AdapterError, AdapterResult};
 use super::jms_message::with_content;
+use super::send::is_jms_topic;
 use super::steps::AdapterStep;
 use super::{AT, StompAdapter};
 use crate::connection::{AmqpConnection, AmqpScope};
@@ -27,7 +28,6 @@ use crate::pending::{AmqpContinuation, PendingMethod};
 
 /// The session of a JMS connection that needs no command.
 const SESSION: i64 = -1;
-const STATISTICS: &str = "ActiveMQ.Statistics.";
 
 #[derive(Default)]
 pub(super) struct JmsIdentity {
@@ -37,6 +37,8 @@ pub(super) struct JmsIdentity {
     pub is_announced: bool,
     /// It has subscribed with `activemq.noLocal`, so its messages must name their sender.
     pub has_no_local: bool,
+    /// A plugin or a policy needs its deliveries.
+    pub reports_deliveries: bool,
     last_message: i64,
 }
 
@@ -65,6 +67,7 @@ impl JmsIdentity {
         JmsIdentity {
             id,
             is_announced,
+            reports_deliveries: is_announced && scope.shared.jms.state().policy_steps.delivering,
             ..JmsIdentity::default()
         }
     }
@@ -82,27 +85,34 @@ impl JmsIdentity {
         }
     }
 
-    /// The notice of a new subscription, if JMS clients can name its queue.
+    pub fn consumer_id(&self, number: u64) -> ConsumerId {
+        ConsumerId {
+            connection_id: self.id.as_str().into(),
+            session_id: SESSION,
+            value: number.cast_signed(),
+        }
+    }
+
+    /// The notice of a new subscription, unless JMS clients cannot name its queue. As in ActiveMQ's dialect, an
+    /// exchange is a temporary topic, for which bridges do not forward.
     pub fn subscribed(
         &self,
-        (number, queue): (u64, &str),
+        (number, (exchange, key)): (u64, (&str, &str)),
         info: ConsumerInfo,
         conn: &AmqpConnection,
     ) -> Option<ClientNotice> {
-        if !self.is_announced || !is_plain(queue) || is_wildcard(queue) {
-            return None;
-        }
-        let queue = DestinationName::new(DestinationKind::Queue, queue);
+        let place = match exchange {
+            _ if !self.is_announced => return None,
+            "" if !is_plain(key) || is_wildcard(key) => return None,
+            "" => DestinationName::new(DestinationKind::Queue, key),
+            _ => DestinationName::of_exchange(exchange, key),
+        };
         let info = Box::new(ConsumerInfo {
-            consumer_id: Some(ConsumerId {
-                connection_id: self.id.as_str().into(),
-                session_id: SESSION,
-                value: number.cast_signed(),
-            }),
-            destination: Some(queue.destination()),
+            consumer_id: Some(self.consumer_id(number)),
+            destination: Some(place.destination()),
             ..info
         });
-        Some(ClientNotice::Subscribed(conn.session, number, queue, info))
+        Some(ClientNotice::Subscribed(conn.session, number, place, info))
     }
 
     pub fn unsubscribed(&self, number: u64, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) {
@@ -129,24 +139,10 @@ impl StompAdapter {
         scope: &mut AmqpScope<'_, '_>,
     ) -> AdapterResult<bool> {
         let reply_to = reply_queue.as_deref().or(frame.header("reply-to"));
-        if topic.name.starts_with(STATISTICS)
-            && reply_to.is_some()
-            && scope.shared.jms.state().settings.plugins.statistics
-        {
-            let detail = "Statistics need ActiveMQ's dialect: see listeners.stomp_dialect";
-            return Err(AdapterError::frame("Invalid destination", detail));
-        }
         if !is_management(topic) || !scope.shared.jms.state().settings.scheduler.is_on {
             return Ok(false);
         }
-        // The guard has rules for jobs only among those for JMS clients.
-        let user = conn
-            .client
-            .user()
-            .expect("it has logged in to send")
-            .clone();
-        let entries = scope.shared.jms.state().settings.authorization.clone();
-        let rights = &Rights::jms(user, conn.session, entries);
+        let rights = &jms_rights(conn, scope);
         let management = JmsObject::Topic(MANAGEMENT);
         rights.permit_jms_send(&management, scope.cx)?;
         if !rights.permits_jms(Action::Configure, &management, scope.cx) {
@@ -175,6 +171,22 @@ impl StompAdapter {
         conn.command(command, scope);
         self.steps.push_back(AdapterStep::Finish);
         Ok(true)
+    }
+}
+
+/// The guard has rules for ActiveMQ's services only among those for JMS clients.
+pub(super) fn jms_rights(conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) -> Rights {
+    let user = conn.client.user().expect("it has logged in to send");
+    let entries = scope.shared.jms.state().settings.authorization.clone();
+    Rights::jms(user.clone(), conn.session, entries)
+}
+
+/// The destination that a JMS message with this route names.
+pub(super) fn jms_place(route @ (exchange, key): (&str, &str)) -> DestinationName {
+    if is_jms_topic(route) {
+        DestinationName::new(DestinationKind::Topic, key)
+    } else {
+        DestinationName::of_exchange(exchange, key)
     }
 }
 

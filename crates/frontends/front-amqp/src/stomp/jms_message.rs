@@ -29,7 +29,7 @@ use stomp::StompFrame;
 use super::CHANNEL;
 use super::error::{AdapterError, AdapterResult};
 use super::headers::{number, text_field};
-use super::jms_client::JmsIdentity;
+use super::jms_client::{JmsIdentity, jms_place};
 use super::send::{is_jms_topic, is_text, is_user_header};
 use crate::connection::{AmqpConnection, AmqpScope};
 use crate::publish::RoutedMessage;
@@ -148,15 +148,12 @@ impl StoredJmsMessage {
     pub fn of(
         frame: &StompFrame<'_>,
         content: &Content<'_>,
-        (exchange, key): (&str, &str),
+        route: (&str, &str),
         sender: &mut JmsIdentity,
         conn: &AmqpConnection,
         scope: &mut AmqpScope<'_, '_>,
     ) -> AdapterResult<StoredJmsMessage> {
-        let place = match is_jms_topic((exchange, key)) {
-            true => DestinationName::new(DestinationKind::Topic, key),
-            false => DestinationName::of_exchange(exchange, key),
-        };
+        let place = jms_place(route);
         let fields = content.properties.to_properties();
         let now = scope
             .cx
@@ -206,27 +203,20 @@ impl StoredJmsMessage {
             cx: scope.cx,
         };
         let job = ScheduledJob::of(&message, &place, 0, &mut scheduling)?;
-        let refused = |detail: String| AdapterError::frame("Invalid header", detail);
         if job.is_some() && is_marked(&message, &place) {
-            return Err(refused("A scheduled message cannot be retained".into()));
+            return Err(AdapterError::frame(
+                "Invalid header",
+                "A scheduled message cannot be retained",
+            ));
         }
         let retain = match sender.is_announced && place.kind == DestinationKind::Topic {
             true => take_retain_change(&mut message, &place),
             false => None,
         };
-        let mut native = Vec::new();
-        let body = encode_canonical(&message, &mut native);
-        let body =
-            body.map_err(|error| refused(format!("The message cannot be stored: {error}")))?;
-        let expires = u64::try_from(message.expiration).ok().filter(|at| *at > 0);
         let stored = StoredJmsMessage {
-            native,
-            body,
-            persistent: message.persistent,
-            expires: expires.map(|at| Millis(at).plus(scope.cx.ahead_ms)),
-            priority: message.priority.cast_unsigned(),
             retain,
             job,
+            ..StoredJmsMessage::encode(&message, scope.cx.ahead_ms)?
         };
         if let Some(change) = retain {
             let user = conn.client.user_id();
@@ -234,6 +224,27 @@ impl StoredJmsMessage {
                 .check(stored.retaining(change, &place, &user), scope.cx.topology)?;
         }
         Ok(stored)
+    }
+
+    /// `ahead_ms` is that of the broker's clock.
+    pub fn encode(message: &Message<'_>, ahead_ms: u64) -> AdapterResult<StoredJmsMessage> {
+        let mut native = Vec::new();
+        let body = encode_canonical(message, &mut native).map_err(|error| {
+            AdapterError::frame(
+                "Invalid header",
+                format!("The message cannot be stored: {error}"),
+            )
+        })?;
+        let expires = u64::try_from(message.expiration).ok().filter(|at| *at > 0);
+        Ok(StoredJmsMessage {
+            native,
+            body,
+            persistent: message.persistent,
+            expires: expires.map(|at| Millis(at).plus(ahead_ms)),
+            priority: message.priority.cast_unsigned(),
+            retain: None,
+            job: None,
+        })
     }
 
     fn retaining<'a>(

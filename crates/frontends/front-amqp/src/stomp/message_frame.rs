@@ -110,10 +110,12 @@ impl StompAdapter {
         self.liveness.count_output(scope.cx);
         let conversion = scope.cx.conversion(delivery);
         let (records, mut large, sent_time) = (scope.cx.records, None, scope.sent_time());
+        let mut numbers = None;
         conn.deliver_as(delivery, scope, |consumer, delivery_tag, record, out| {
-            let Some((_, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
+            let Some((number, subscription)) = self.subscriptions.tagged(&consumer.tag) else {
                 return;
             };
+            numbers = Some((number, delivery_tag));
             if consumer.is_manual() {
                 subscription.unsettled.insert(delivery_tag);
             }
@@ -150,6 +152,9 @@ impl StompAdapter {
                 .cx
                 .connections
                 .insert_shared(conn.session, body, behind);
+        }
+        if let Some(numbers) = numbers.filter(|_| self.jms.reports_deliveries) {
+            self.report_delivery(delivery, numbers, scope);
         }
     }
 
@@ -211,6 +216,8 @@ fn write_content(
         if let Some(destination) = &foreign.reply_to {
             properties.reply_to = Some(destination.as_bytes());
         }
+        // As in release e13c1b2e. RabbitMQ has none then.
+        (properties.timestamp).get_or_insert(record.envelope.received.0 / 1000);
         write_fields(&properties, &mut frame);
         let has_deaths = !record.envelope.deaths.is_empty();
         for (name, value) in properties.headers.unwrap_or_default().entries() {

@@ -12,7 +12,7 @@
 //! | ACK, NACK | basic.ack, basic.nack |
 //! | COMMIT | the settlements of the transaction, tx.commit |
 //!
-//! ActiveMQ's features that these clients have are in `jms_client` and `jms_message`.
+//! ActiveMQ's features that these clients have are in `jms_client`, `jms_deliveries`, `jms_message` and `statistics`.
 //!
 //! A method that waits for the broker is a step of its frame ([`steps`]). The next frame waits for the last step.
 //!
@@ -34,6 +34,7 @@ mod destination;
 mod error;
 mod headers;
 mod jms_client;
+mod jms_deliveries;
 mod jms_message;
 mod liveness;
 mod login;
@@ -41,6 +42,7 @@ mod message_frame;
 mod receipts;
 mod rehearsal;
 mod send;
+mod statistics;
 mod steps;
 mod subscribe;
 mod subscriptions;

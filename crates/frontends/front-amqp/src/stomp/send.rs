@@ -140,7 +140,7 @@ pub(super) fn is_jms_topic((exchange, key): (&str, &str)) -> bool {
 }
 
 /// ActiveMQ's authorization names topics, and no exchange.
-fn permit_by_entries(
+pub(super) fn permit_by_entries(
     route: (&str, &str),
     conn: &AmqpConnection,
     scope: &AmqpScope<'_, '_>,
@@ -237,7 +237,10 @@ impl StompAdapter {
         let reply_queue = replies.and_then(|id| self.subscriptions.tagged(&tag_of(Some(id), "")));
         let reply_queue = reply_queue.map(|(_, subscription)| Arc::clone(&subscription.queue));
         let properties = properties(frame, reply_queue.as_deref())?;
-        if let RabbitmqDestination::Queue(name) = &destination {
+        let settings = Arc::clone(&scope.shared.stomp);
+        let route = destination.route(&settings.default_topic_exchange);
+        let statistics = self.statistics_subject(frame, route, scope);
+        if let (RabbitmqDestination::Queue(name), None) = (&destination, &statistics) {
             self.declare_target(frame, name, scope)?;
         }
         if let (Some(id), None) = (replies, &reply_queue) {
@@ -247,8 +250,10 @@ impl StompAdapter {
             self.steps.push_back(AdapterStep::Repeat);
             return Ok(FrameProgress::Repeat);
         }
-        let settings = Arc::clone(&scope.shared.stomp);
-        let route = destination.route(&settings.default_topic_exchange);
+        if let Some(place) = statistics {
+            self.request_statistics(frame, place, reply_queue, conn, scope)?;
+            return Ok(FrameProgress::Consumed);
+        }
         let topic = (self.jms.is_announced && is_jms_topic(route))
             .then(|| DestinationName::new(DestinationKind::Topic, route.1));
         if let Some(topic) = &topic {

@@ -8,6 +8,7 @@ use gateway::frontend::CloseMode;
 use jms::ClientNotice;
 
 use super::declaration::StompDeclaration;
+use super::statistics::AwaitedStatistics;
 use super::subscribe::StompConsumer;
 use super::{AT, CHANNEL, StompAdapter, call};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope};
@@ -30,6 +31,7 @@ pub(super) enum AdapterStep {
     Delete(Arc<str>),
     DeleteUnused(Arc<str>),
     Notify(ClientNotice),
+    PublishStatistics(AwaitedStatistics),
     /// Waits until all earlier commands are completed.
     Barrier,
     /// Waits for all earlier receipts, then closes the connection.
@@ -79,6 +81,7 @@ impl AdapterStep {
             | AdapterStep::Cancel(_)
             | AdapterStep::EndSubscription(_)
             | AdapterStep::Notify(_)
+            | AdapterStep::PublishStatistics(_)
             | AdapterStep::Barrier
             | AdapterStep::Disconnect
             | AdapterStep::Finish
@@ -162,6 +165,11 @@ impl StompAdapter {
             }
             AdapterStep::EndSubscription(number) => self.end_subscription(number, conn, scope),
             AdapterStep::Notify(notice) => scope.shared.jms.notify(notice),
+            AdapterStep::PublishStatistics(awaited) => {
+                if let Err(error) = self.publish_statistics(awaited, conn, scope) {
+                    self.refuse(error, false, conn, scope);
+                }
+            }
             AdapterStep::Barrier => {
                 let barrier = |token| Command::Barrier { token };
                 if let Err(error) = conn.request(AT, AmqpContinuation::Barrier, scope, barrier) {

@@ -273,7 +273,8 @@ impl StompAdapter {
             self.steps.push_back(AdapterStep::Barrier);
         }
         self.steps.push_back(AdapterStep::Consume(number, consumer));
-        if is_of_queue && let Some(notice) = self.jms.subscribed((number, &queue), info, conn) {
+        let route = destination.route(&scope.shared.stomp.default_topic_exchange);
+        if let Some(notice) = self.jms.subscribed((number, route), info, conn) {
             self.steps.push_back(AdapterStep::Notify(notice));
         }
         self.steps.push_back(AdapterStep::Finish);

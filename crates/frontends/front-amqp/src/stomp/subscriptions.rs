@@ -6,6 +6,8 @@ use std::sync::Arc;
 use gateway::client_memory::ENTRY_BYTES;
 use jms::map_forms::StompForm;
 
+use super::jms_deliveries::UnconsumedAdvisories;
+
 /// RabbitMQ's consumer tag is one of these, with the id or else the destination.
 const WITH_ID: &str = "T_";
 const WITHOUT_ID: &str = "Q_";
@@ -35,6 +37,7 @@ pub(super) struct AdapterSubscription {
     pub form: Option<StompForm>,
     /// Delivery tags.
     pub unsettled: BTreeSet<u64>,
+    pub unconsumed: UnconsumedAdvisories,
     /// The number of its ACK and NACK frames in open transactions.
     pub enlisted: usize,
     /// It has no consumer and no name, and is kept for those transactions.
@@ -113,6 +116,7 @@ impl AdapterSubscriptions {
     pub fn state_bytes(&self) -> usize {
         let one = |it: &AdapterSubscription| {
             2 * (size_of_val(it) + it.tag.len() + it.destination.len() + ENTRY_BYTES)
+                + it.unconsumed.bytes
         };
         self.by_number.values().map(one).sum()
     }

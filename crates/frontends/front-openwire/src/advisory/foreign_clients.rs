@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use broker::id::SessionId;
 use declarations::activemq::destination::DestinationName;
-use jms::{Advisory, ClientNotice};
+use formats::convert::from_openwire::STOMP_CONNECTION;
+use jms::{Advisory, ClientNotice, ForeignDelivery};
 use openwire::{ConnectionInfo, ConsumerInfo, DestinationInfo, OpenwireCommand};
 
 use super::OpenwireAdvisory;
 use crate::connection::connections::CoordinatorScope;
+use crate::plugins::statistics::{ConsumerCounts, CountedConsumer};
 
 #[derive(Default)]
 pub(crate) struct ForeignClients(BTreeMap<SessionId, ForeignClient>);
@@ -18,7 +20,15 @@ pub(crate) struct ForeignClients(BTreeMap<SessionId, ForeignClient>);
 struct ForeignClient {
     user: Arc<str>,
     info: Box<ConnectionInfo>,
-    consumers: BTreeMap<u64, (DestinationName, Box<ConsumerInfo>)>,
+    consumers: BTreeMap<u64, ForeignConsumer>,
+}
+
+struct ForeignConsumer {
+    place: DestinationName,
+    info: Box<ConsumerInfo>,
+    counts: ConsumerCounts,
+    /// The last delivery has filled its window.
+    was_full: bool,
 }
 
 impl ForeignClient {
@@ -40,7 +50,32 @@ impl ForeignClients {
     /// The consumers, by their destinations.
     pub fn consumers(&self) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
         let all = self.0.values().flat_map(|client| client.consumers.values());
-        all.map(|(queue, info)| (queue.clone(), &**info))
+        all.map(|it| (it.place.clone(), &*it.info))
+    }
+
+    /// The consumers of STOMP clients, for statistics. The other front end reports no deliveries.
+    pub fn counted(&self) -> impl Iterator<Item = CountedConsumer<'_>> {
+        let is_stomp = |client: &&ForeignClient| {
+            let id = client.info.connection_id.as_ref();
+            id.is_some_and(|id| id.value.as_bytes().starts_with(STOMP_CONNECTION.as_bytes()))
+        };
+        self.0.values().filter(is_stomp).flat_map(|client| {
+            client.consumers.values().filter_map(move |it| {
+                let prefetch = it.info.prefetch_size.cast_unsigned();
+                Some(CountedConsumer {
+                    client_id: client.info.client_id.as_ref(),
+                    id: it.info.consumer_id.as_ref()?,
+                    info: &it.info,
+                    prefetch,
+                    is_slow: it.counts.unsettled >= prefetch,
+                    counts: it.counts,
+                })
+            })
+        })
+    }
+
+    fn consumer(&mut self, session: SessionId, number: u64) -> Option<&mut ForeignConsumer> {
+        self.0.get_mut(&session)?.consumers.get_mut(&number)
     }
 }
 
@@ -71,13 +106,19 @@ impl CoordinatorScope<'_, '_> {
                 };
                 let advisory = self.jms.count_consumer(&queue, 1);
                 let advisory = advisory.map(|it| OpenwireAdvisory::of_consumer(it, &info));
-                client.consumers.insert(number, (queue, info));
+                let consumer = ForeignConsumer {
+                    place: queue,
+                    info,
+                    counts: ConsumerCounts::default(),
+                    was_full: false,
+                };
+                client.consumers.insert(number, consumer);
                 self.advise_all(advisory);
             }
             ClientNotice::Unsubscribed(session, number) => {
                 let client = clients.get_mut(&session);
-                if let Some((queue, info)) = client.and_then(|it| it.consumers.remove(&number)) {
-                    self.advise_removal(&queue, &info);
+                if let Some(consumer) = client.and_then(|it| it.consumers.remove(&number)) {
+                    self.advise_removal(&consumer.place, &consumer.info);
                 }
             }
             ClientNotice::Temporary(session, place, info) => {
@@ -93,15 +134,57 @@ impl CoordinatorScope<'_, '_> {
                 let Some(client) = clients.remove(&session) else {
                     return;
                 };
-                for (queue, info) in client.consumers.values() {
-                    self.advise_removal(queue, info);
+                for consumer in client.consumers.values() {
+                    self.advise_removal(&consumer.place, &consumer.info);
                 }
                 let advisory = Advisory::of_connection(client.user);
                 let id = client.info.connection_id.unwrap_or_default();
                 self.advise_all([OpenwireAdvisory::of_removal(advisory, id)]);
             }
             ClientNotice::Advised(advisory) => self.advise_all([advisory]),
+            ClientNotice::Delivered(session, number, delivery) => {
+                self.count_delivery(session, number, delivery)
+            }
+            ClientNotice::Settled(session, number, is_acknowledged) => {
+                if let Some(consumer) = self.shared.foreign_clients.consumer(session, number) {
+                    let counts = &mut consumer.counts;
+                    counts.unsettled = counts.unsettled.saturating_sub(1);
+                    counts.acknowledged += u64::from(is_acknowledged);
+                }
+            }
+            ClientNotice::Statistics(request) => {
+                request.replies.set(Some(self.statistics_for(&request)))
+            }
         }
+    }
+
+    fn count_delivery(&mut self, session: SessionId, number: u64, delivery: ForeignDelivery) {
+        if self.jms.settings.plugins.statistics {
+            (self.shared.enqueue_times).add(delivery.queue, delivery.waited_ms, self.cx);
+        }
+        let Some(consumer) = self.shared.foreign_clients.consumer(session, number) else {
+            return;
+        };
+        let (counts, info) = (&mut consumer.counts, &consumer.info);
+        counts.delivered += 1;
+        if delivery.is_settled {
+            counts.acknowledged += 1;
+        } else {
+            counts.unsettled += 1;
+        }
+        let is_full = counts.unsettled >= info.prefetch_size.cast_unsigned();
+        let was_full = std::mem::replace(&mut consumer.was_full, is_full);
+        let slow = delivery
+            .watches_window
+            .filter(|_| is_full && !was_full)
+            .map(|place| {
+                let id = info.consumer_id.clone().unwrap_or_default();
+                OpenwireAdvisory::of_consumer(
+                    Advisory::of_slow_consumer(&place).with_text("consumerId", id),
+                    info,
+                )
+            });
+        self.advise_all(slow);
     }
 
     fn advise_removal(&mut self, queue: &DestinationName, info: &ConsumerInfo) {

@@ -7,13 +7,15 @@ use broker::id::QueueId;
 use broker::limits_met::Limit;
 use broker::record::DeathReason;
 use declarations::activemq::destination::DestinationName;
-use jms::{Advisory, AdvisoryValue, ConsumerKey, MessageEvent, TopicSubscription, destination_in};
+use jms::{
+    Advisory, AdvisoryValue, CONSUMED_ADVISORY_BYTES_MAX, ConsumerKey, MessageEvent,
+    TopicSubscription, destination_in,
+};
 
 use super::OpenwireAdvisory;
 use crate::connection::connections::CoordinatorScope;
 use crate::consume::consumer::OpenwireConsumer;
 use crate::consume::consumers::OpenwireConsumers;
-use crate::limits::CONSUMED_ADVISORY_BYTES_MAX;
 use crate::wire::scope::OpenwireScope;
 
 /// What the advisories about a consumer need.

@@ -52,10 +52,13 @@ impl EnqueueTimes {
     }
 
     pub fn count(&mut self, delivery: &Delivery, cx: &Context<'_>) {
-        if cx.topology.queue_by_id(delivery.queue).is_some()
-            && let Some(record) = cx.record(delivery.message)
-        {
-            let ms = cx.now.0.saturating_sub(record.envelope.received.0);
+        if let Some(record) = cx.record(delivery.message) {
+            self.add(delivery.queue, cx.now.since(record.envelope.received), cx);
+        }
+    }
+
+    pub fn add(&mut self, queue: QueueId, ms: u64, cx: &Context<'_>) {
+        if cx.topology.queue_by_id(queue).is_some() {
             let waited = WaitedTimes {
                 count: 1,
                 sum_ms: ms,
@@ -63,7 +66,7 @@ impl EnqueueTimes {
                 max_ms: ms,
             };
             self.total.add(&waited);
-            self.queues.entry(delivery.queue).or_default().add(&waited);
+            self.queues.entry(queue).or_default().add(&waited);
         }
     }
 }

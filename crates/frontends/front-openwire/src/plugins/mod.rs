@@ -2,7 +2,7 @@
 
 pub(crate) mod enqueue_times;
 pub(crate) mod redelivery;
-mod statistics;
+pub(crate) mod statistics;
 
 use declarations::activemq::error::OpenwireError;
 use openwire::Message;

@@ -10,18 +10,23 @@ use declarations::activemq::error::OpenwireError;
 use declarations::activemq::names::{LISTENER, SubscriptionQueue, TOPICS};
 use declarations::activemq::wildcard;
 use gateway::access::Action;
-use gateway::frontend::Context;
-use jms::{SystemStore, is_followed};
+use gateway::frontend::{Context, Peer};
+use gateway::guard::Rights;
+use gateway::shell::Shell;
+use jms::statistics::{BROKER, DESTINATION, StatisticsRequest, is_subject};
+use jms::{JmsState, SystemStore, is_followed};
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap};
 use openwire::{
-    DestinationKind, ExceptionClass, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind,
+    ConsumerId, ConsumerInfo, DestinationKind, ExceptionClass, JavaString, MESSAGE_WINDOW_BYTES,
+    Message, MessageKind,
 };
 
 use super::enqueue_times::WaitedTimes;
 use crate::advisory::announced;
 use crate::connection::client::OpenwireClientInfo;
-use crate::consume::consumer::OpenwireConsumer;
+use crate::connection::connections::{CoordinatorScope, ServedConnection};
 use crate::consume::consumers::OpenwireConsumers;
+use crate::coordinator::OpenwireCoordinator;
 use crate::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
 use crate::produce::sessions::OpenwireSessions;
 use crate::transaction::transactions::OpenwireTransactions;
@@ -30,15 +35,78 @@ use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
 use crate::wire::waiting::CommandProgress;
 
-const BROKER: &str = "ActiveMQ.Statistics.Broker";
-const DESTINATION: &str = "ActiveMQ.Statistics.Destination";
-const SUBSCRIPTION: &str = "ActiveMQ.Statistics.Subscription";
 /// As a property or in the name, it asks for an empty reply after the others.
 const END_OF_LIST: &str = "ActiveMQ.Statistics.Destination.List.End.With.Null";
 const REFUSED_PROPERTIES: [&str; 2] = [
     "ActiveMQ.Statistics.Broker.Reset",
     "ActiveMQ.Statistics.Destination.Include.First.Message.Timestamp",
 ];
+
+/// What the replies to one request are made of.
+struct StatisticsScope<'a, 'c> {
+    cx: &'a Context<'c>,
+    shared: &'a OpenwireCoordinator,
+    jms: &'a JmsState,
+    others: &'a Shell<ServedConnection>,
+    /// The connection that asks, if this front end has it.
+    own: Option<ConnectionParts<'a>>,
+    rights: &'a Rights,
+    peer: &'a Peer,
+}
+
+type ConnectionParts<'a> = (
+    &'a OpenwireClientInfo,
+    &'a OpenwireSessions,
+    &'a OpenwireConsumers,
+);
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ConsumerCounts {
+    pub delivered: u64,
+    pub acknowledged: u64,
+    pub unsettled: u32,
+}
+
+/// A consumer of this front end or of another.
+pub(crate) struct CountedConsumer<'a> {
+    pub client_id: Option<&'a JavaString>,
+    pub id: &'a ConsumerId,
+    pub info: &'a ConsumerInfo,
+    pub prefetch: u32,
+    /// Its window is full.
+    pub is_slow: bool,
+    pub counts: ConsumerCounts,
+}
+
+impl<'a, 'c> StatisticsScope<'a, 'c> {
+    fn of(
+        sessions: &'a OpenwireSessions,
+        consumers: &'a OpenwireConsumers,
+        scope: &'a OpenwireScope<'_, 'c>,
+    ) -> Self {
+        StatisticsScope {
+            cx: &*scope.cx,
+            shared: &*scope.shared,
+            jms: &*scope.jms,
+            others: &*scope.others,
+            own: Some((&*scope.client, sessions, consumers)),
+            rights: scope.client.rights(),
+            peer: scope.client.peer(),
+        }
+    }
+
+    fn connections(&self) -> Vec<ConnectionParts<'a>> {
+        let others = self.others.iter();
+        let others = others.map(|it| {
+            (
+                &it.client,
+                &it.connection.sessions,
+                &it.connection.consumers,
+            )
+        });
+        others.chain(self.own).collect()
+    }
+}
 
 /// The body of a reply.
 #[derive(Default)]
@@ -67,7 +135,7 @@ impl QueueSums {
 }
 
 impl StatisticsReply {
-    fn new(scope: &OpenwireScope<'_, '_>) -> StatisticsReply {
+    fn new(scope: &StatisticsScope<'_, '_>) -> StatisticsReply {
         let mut reply = StatisticsReply::default();
         reply.text("brokerName", &scope.shared.settings.broker_name);
         reply.text("brokerId", &scope.shared.settings.broker_id);
@@ -146,9 +214,7 @@ impl OpenwireSessions {
         }
         let place = single(destination)?;
         scope.client.jms_rights().check_send(&place, scope.cx)?;
-        if let Some(refused) = REFUSED_PROPERTIES.iter().find(|it| has(request, it)) {
-            return Err(OpenwireError::jms(format!("{refused} is not supported")));
-        }
+        check_properties(request)?;
         // A request in a transaction has not waited for the end of the alarm.
         if scope.alarms().any() && request.transaction_id.is_some() {
             let text = "Statistics cannot be sent during an alarm";
@@ -160,9 +226,14 @@ impl OpenwireSessions {
             scope.await_earlier(OpenwireToken::Retry);
             return Ok(Some(CommandProgress::Retry));
         }
-        for reply in self.statistics(&place, request, consumers, scope)? {
+        let replies = statistics(
+            &place,
+            request,
+            &StatisticsScope::of(self, consumers, scope),
+        )?;
+        for reply in replies {
             // Only the first reply can wait, for its queue.
-            let mut reply = reply_message(request, &reply, scope);
+            let mut reply = reply_message(request, &reply, scope.system_ms(), scope.shared);
             if self.send_message(&mut reply, transactions, consumers, scope)?
                 == CommandProgress::Retry
             {
@@ -190,69 +261,96 @@ impl OpenwireSessions {
                 .jms_rights()
                 .check_send(place, scope.cx)
                 .is_ok()
-            && self.statistics(place, request, consumers, scope).is_ok()
+            && statistics(place, request, &StatisticsScope::of(self, consumers, scope)).is_ok()
     }
+}
 
-    fn statistics(
-        &self,
-        place: &DestinationName,
-        request: &Message<'_>,
-        consumers: &OpenwireConsumers,
-        scope: &OpenwireScope<'_, '_>,
-    ) -> Result<Vec<StatisticsReply>, OpenwireError> {
-        let Some(query) = place.name.strip_prefix(DESTINATION) else {
-            return match place.name.starts_with(BROKER) {
-                true => Ok(vec![self.broker_statistics(scope)?]),
-                false => subscription_statistics(consumers, scope),
-            };
+impl CoordinatorScope<'_, '_> {
+    /// The replies for a client of another front end.
+    pub fn statistics_for(
+        &mut self,
+        request: &StatisticsRequest,
+    ) -> Result<Vec<Message<'static>>, OpenwireError> {
+        check_properties(&request.message)?;
+        let scope = StatisticsScope {
+            cx: &*self.cx,
+            shared: &*self.shared,
+            jms: &*self.jms,
+            others: &*self.others,
+            own: None,
+            rights: &request.rights,
+            peer: &request.peer,
         };
-        let query = query.strip_prefix('.').unwrap_or(query);
-        let wanted = DestinationName::new(place.kind, &query.replace(END_OF_LIST, ""));
-        let places = matching_destinations(&wanted, scope)?.into_iter();
-        let places = within_limit(places.filter(|place| may_read(place, scope)))?;
-        let (mut replies, mut visited) = (Vec::new(), 0);
-        for place in &places {
-            let queues = queues_of(place, scope.cx);
-            visited += queues.len();
-            check_queue_count(visited)?;
-            replies.push(destination_statistics(place, queues, scope));
+        let replies = statistics(&request.place, &request.message, &scope)?;
+        let now = self.cx.now.0.saturating_sub(self.cx.ahead_ms).cast_signed();
+        let mut messages = Vec::new();
+        for reply in &replies {
+            messages.push(reply_message(&request.message, reply, now, self.shared));
         }
-        if query.contains(END_OF_LIST) || has(request, END_OF_LIST) {
-            replies.push(StatisticsReply::default());
-        }
-        Ok(replies)
+        Ok(messages)
     }
+}
 
-    fn broker_statistics(
-        &self,
-        scope: &OpenwireScope<'_, '_>,
-    ) -> Result<StatisticsReply, OpenwireError> {
-        check_queue_count(scope.cx.topology.queue_count())?;
-        let sums = QueueSums::of(scope.cx.names.queues().map(|queue| queue.id), scope.cx);
-        let others = scope.others.iter().map(|it| &it.connection.sessions);
-        let producers = others.chain([self]).map(|it| it.producers().count() as u64);
-        let mut reply = StatisticsReply::new(scope);
-        reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
-        reply.add_enqueue_times(scope.shared.enqueue_times.total);
-        let memory = scope.shared.memory;
-        let (used, limit) = (memory.resident_bytes, memory.bytes_max.unwrap_or(0));
-        reply.add_usage("memory", used, limit);
-        let (total, free) =
-            (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
-        for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
-            // Without a limit, stored and spilled messages share one disk.
-            let own = scope.jms.system_usage.report(store);
-            let disk = (total.saturating_sub(free), total);
-            let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
-            reply.add_usage(part, used, total);
-        }
-        let url = scope.shared.settings.url_for(scope.client.peer());
-        reply.text("openwire", &url);
-        for key in ["stomp", "ssl", "stomp+ssl", "vm", "dataDirectory"] {
-            reply.text(key, "");
-        }
-        Ok(reply)
+fn check_properties(request: &Message<'_>) -> Result<(), OpenwireError> {
+    match REFUSED_PROPERTIES.iter().find(|it| has(request, it)) {
+        Some(refused) => Err(OpenwireError::jms(format!("{refused} is not supported"))),
+        None => Ok(()),
     }
+}
+
+fn statistics(
+    place: &DestinationName,
+    request: &Message<'_>,
+    scope: &StatisticsScope<'_, '_>,
+) -> Result<Vec<StatisticsReply>, OpenwireError> {
+    let Some(query) = place.name.strip_prefix(DESTINATION) else {
+        return match place.name.starts_with(BROKER) {
+            true => Ok(vec![broker_statistics(scope)?]),
+            false => subscription_statistics(scope),
+        };
+    };
+    let query = query.strip_prefix('.').unwrap_or(query);
+    let wanted = DestinationName::new(place.kind, &query.replace(END_OF_LIST, ""));
+    let places = matching_destinations(&wanted, scope)?.into_iter();
+    let places = within_limit(places.filter(|place| may_read(place, scope)))?;
+    let (mut replies, mut visited) = (Vec::new(), 0);
+    for place in &places {
+        let queues = queues_of(place, scope.cx);
+        visited += queues.len();
+        check_queue_count(visited)?;
+        replies.push(destination_statistics(place, queues, scope));
+    }
+    if query.contains(END_OF_LIST) || has(request, END_OF_LIST) {
+        replies.push(StatisticsReply::default());
+    }
+    Ok(replies)
+}
+
+fn broker_statistics(scope: &StatisticsScope<'_, '_>) -> Result<StatisticsReply, OpenwireError> {
+    check_queue_count(scope.cx.topology.queue_count())?;
+    let sums = QueueSums::of(scope.cx.names.queues().map(|queue| queue.id), scope.cx);
+    let connections = scope.connections().into_iter();
+    let producers = connections.map(|(_, sessions, _)| sessions.producers().count() as u64);
+    let mut reply = StatisticsReply::new(scope);
+    reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
+    reply.add_enqueue_times(scope.shared.enqueue_times.total);
+    let memory = scope.shared.memory;
+    let (used, limit) = (memory.resident_bytes, memory.bytes_max.unwrap_or(0));
+    reply.add_usage("memory", used, limit);
+    let (total, free) = (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
+    for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
+        // Without a limit, stored and spilled messages share one disk.
+        let own = scope.jms.system_usage.report(store);
+        let disk = (total.saturating_sub(free), total);
+        let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
+        reply.add_usage(part, used, total);
+    }
+    let url = scope.shared.settings.url_for(scope.peer);
+    reply.text("openwire", &url);
+    for key in ["stomp", "ssl", "stomp+ssl", "vm", "dataDirectory"] {
+        reply.text(key, "");
+    }
+    Ok(reply)
 }
 
 fn has(request: &Message<'_>, property: &str) -> bool {
@@ -278,7 +376,7 @@ fn within_limit<T>(subjects: impl Iterator<Item = T>) -> Result<Vec<T>, Openwire
 /// The existing destinations that a name or pattern means.
 fn matching_destinations(
     wanted: &DestinationName,
-    scope: &OpenwireScope<'_, '_>,
+    scope: &StatisticsScope<'_, '_>,
 ) -> Result<Vec<DestinationName>, OpenwireError> {
     let names = scope.cx.names;
     if !wanted.kind.is_topic() && !wanted.is_wildcard() {
@@ -315,9 +413,9 @@ fn queues_of(place: &DestinationName, cx: &Context<'_>) -> BTreeSet<QueueId> {
 fn memory_of(
     place: &DestinationName,
     queues: &BTreeSet<QueueId>,
-    scope: &OpenwireScope<'_, '_>,
+    scope: &StatisticsScope<'_, '_>,
 ) -> (u64, u64) {
-    let cx = &*scope.cx;
+    let cx = scope.cx;
     let policy = scope.jms.settings.policies.of(place);
     let Some(limit) = policy.memory_limit(place.kind) else {
         let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
@@ -338,7 +436,7 @@ fn memory_of(
 fn destination_statistics(
     place: &DestinationName,
     queues: BTreeSet<QueueId>,
-    scope: &OpenwireScope<'_, '_>,
+    scope: &StatisticsScope<'_, '_>,
 ) -> StatisticsReply {
     let sums = QueueSums::of(queues.iter().copied(), scope.cx);
     let enqueued = match place.kind.is_topic() {
@@ -356,19 +454,18 @@ fn destination_statistics(
 }
 
 fn consumer_statistics(
-    owner: &OpenwireClientInfo,
-    consumer: &OpenwireConsumer,
-    scope: &OpenwireScope<'_, '_>,
+    consumer: &CountedConsumer<'_>,
+    scope: &StatisticsScope<'_, '_>,
 ) -> StatisticsReply {
     use OpenwireValue::{Bool, Int, Long, Null};
     let text = |text: Option<&JavaString>| text.cloned().map_or(Null, OpenwireValue::String);
-    let (info, counters) = (&consumer.info, &consumer.counters);
+    let (info, counters) = (consumer.info, consumer.counts);
     let destination = info.destination.as_ref().map(|it| &it.physical_name);
-    let (prefetch, unsettled) = (consumer.window.prefetch(), consumer.dispatched.len());
+    let (prefetch, unsettled) = (consumer.prefetch, counters.unsettled);
     let mut reply = StatisticsReply::new(scope);
     for (key, value) in [
         ("destinationName", text(destination)),
-        ("clientId", text(owner.client_id())),
+        ("clientId", text(consumer.client_id)),
         ("connectionId", text(Some(&consumer.id.connection_id))),
         ("sessionId", Long(consumer.id.session_id)),
         ("selector", text(info.selector.as_ref())),
@@ -383,7 +480,7 @@ fn consumer_statistics(
         ),
         ("exclusive", Bool(info.exclusive)),
         ("retroactive", Bool(info.retroactive)),
-        ("slowConsumer", Bool(prefetch > 0 && consumer.room() == 0)),
+        ("slowConsumer", Bool(consumer.is_slow)),
     ] {
         reply.put(key, value);
     }
@@ -393,10 +490,10 @@ fn consumer_statistics(
 fn reply_message(
     request: &Message<'_>,
     reply: &StatisticsReply,
-    scope: &mut OpenwireScope<'_, '_>,
+    now: i64,
+    shared: &mut OpenwireCoordinator,
 ) -> Message<'static> {
-    let now = scope.system_ms();
-    let mut id = scope.shared.next_advisory_id(0);
+    let mut id = shared.next_advisory_id(0);
     // The numbers begin again with each lead, and a client that has failed over drops ids that it knows.
     if let Some(producer) = &mut id.producer_id {
         producer.session_id = now;
@@ -417,29 +514,40 @@ fn reply_message(
 }
 
 fn subscription_statistics(
-    own: &OpenwireConsumers,
-    scope: &OpenwireScope<'_, '_>,
+    scope: &StatisticsScope<'_, '_>,
 ) -> Result<Vec<StatisticsReply>, OpenwireError> {
-    let is_shown = |consumer: &OpenwireConsumer| {
+    let is_shown = |consumer: &CountedConsumer<'_>| {
         let places = announced(consumer.info.destination.as_ref());
         let is_open = |it: &DestinationName| !it.kind.is_temporary() && may_read(it, scope);
-        consumer.opening.is_none() && !places.is_empty() && places.iter().all(is_open)
+        !places.is_empty() && places.iter().all(is_open)
     };
-    let others = (scope.others.iter()).map(|it| (&it.client, &it.connection.consumers));
-    let all = others.chain([(&*scope.client, own)]);
-    let consumers = all.flat_map(|(owner, all)| all.iter().map(move |it| (owner, it)));
-    let consumers = within_limit(consumers.filter(|(_, consumer)| is_shown(consumer)))?;
-    let replies = consumers.into_iter();
-    Ok(replies
-        .map(|(owner, consumer)| consumer_statistics(owner, consumer, scope))
-        .collect())
+    let own = scope
+        .connections()
+        .into_iter()
+        .flat_map(|(owner, _, consumers)| {
+            let open = consumers.iter().filter(|it| it.opening.is_none());
+            open.map(move |it| CountedConsumer {
+                client_id: owner.client_id(),
+                id: &it.id,
+                info: &it.info,
+                prefetch: it.window.prefetch(),
+                counts: ConsumerCounts {
+                    delivered: it.counters.delivered,
+                    acknowledged: it.counters.acknowledged,
+                    unsettled: it.dispatched.len(),
+                },
+                is_slow: it.window.prefetch() > 0 && it.room() == 0,
+            })
+        });
+    let all = own.chain(scope.shared.foreign_clients.counted());
+    let consumers = within_limit(all.filter(is_shown))?;
+    Ok(Vec::from_iter(
+        consumers.iter().map(|it| consumer_statistics(it, scope)),
+    ))
 }
 
-fn is_subject(name: &str) -> bool {
-    let subjects = [BROKER, DESTINATION, SUBSCRIPTION];
-    subjects.iter().any(|subject| name.starts_with(subject))
-}
-
-fn may_read(place: &DestinationName, scope: &OpenwireScope<'_, '_>) -> bool {
-    (scope.client.rights()).permits_jms(Action::Read, &place.object(), scope.cx)
+fn may_read(place: &DestinationName, scope: &StatisticsScope<'_, '_>) -> bool {
+    scope
+        .rights
+        .permits_jms(Action::Read, &place.object(), scope.cx)
 }
