@@ -1,4 +1,4 @@
-//! Sends and receives text messages, as ActiveMQ's `MessageServlet` does.
+//! Sends and receives messages, as ActiveMQ's `MessageServlet` does.
 //!
 //! ```text
 //! POST   /api/message/orders?type=queue          body, or the form field `body`
@@ -25,8 +25,8 @@ use openwire::{Destination, Message};
 
 use super::session::{OpenwireFailure, OpenwireSession};
 use super::subscribers::{ClientName, Subscriber, SubscriberKey};
-use super::text_message::{MessageDefaults, MessageHeaders, parse_number, property_text, text_of};
-use super::{ActivemqSite, ActivemqUser, hides_page, response, rest, text_message};
+use super::text_message::{MessageDefaults, MessageHeaders, parse_number, property_text};
+use super::{ActivemqSite, ActivemqUser, hides_page, response, rest, servlet_body};
 use crate::service::BODY_BYTES_MAX;
 
 /// Default and limit of `readTimeout`.
@@ -39,7 +39,6 @@ const FIELDS_MAX: usize = 10_000;
 /// Longer names of clients are refused: the server keeps them.
 const CLIENT_BYTES_MAX: usize = 255;
 const SESSION_COOKIE: &str = "JSESSIONID";
-const FORM: &str = "application/x-www-form-urlencoded";
 /// Properties beyond this size are left out: clients limit the headers of a response.
 const PROPERTY_BYTES_MAX: usize = 16 << 10;
 /// A browser must not run a script that it finds in a message.
@@ -212,9 +211,7 @@ impl MessageRequest {
         body: &Bytes,
     ) -> Result<Response<Body>, ServletFailure> {
         let content_type = self.header(CONTENT_TYPE).map(str::to_owned);
-        let is_form = content_type
-            .as_ref()
-            .is_some_and(|kind| kind.starts_with(FORM));
+        let is_form = servlet_body::is_form(content_type.as_deref(), body);
         if is_form {
             if body.iter().filter(|byte| **byte == b'&').count() >= FIELDS_MAX {
                 self.user
@@ -229,15 +226,15 @@ impl MessageRequest {
             site.subscribers.remove(&self.key(client));
             return Ok(response(StatusCode::OK, ""));
         }
-        let text = match self.parameter("body") {
-            Some(text) => text.to_owned(),
-            None if is_form => String::new(),
-            None => lines(&String::from_utf8_lossy(body)),
-        };
         let destination = self.destination()?;
+        let text = self.parameter("body");
         let message = self.message_headers();
-        let message = message.message(destination, &text, DEFAULTS);
-        let message = message.map_err(ServletFailure)?;
+        let message = message.message(destination, text.unwrap_or_default(), DEFAULTS);
+        let mut message = message.map_err(ServletFailure)?;
+        if text.is_none() && !is_form {
+            let (kind, content) = servlet_body::posted(content_type.as_deref(), body);
+            (message.kind, message.content) = (kind, Some(content.into()));
+        }
         let mut session = OpenwireSession::open(&self.user).await?;
         let id = session.send(message).await?;
         let mut sent = response(StatusCode::OK, "Message sent");
@@ -344,9 +341,9 @@ impl MessageRequest {
         wait: Duration,
     ) -> Result<Response<Body>, ServletFailure> {
         let format = if self.parameter("xml") == Some("true") {
-            Some("application/xml;charset=utf-8")
+            Some(servlet_body::XML)
         } else if self.parameter("json") == Some("true") {
-            Some("application/json;charset=utf-8")
+            Some(servlet_body::JSON)
         } else {
             None
         };
@@ -377,27 +374,15 @@ fn random_name() -> Result<String, ServletFailure> {
     Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
-/// ActiveMQ reads line by line, and ends each with a line feed.
-fn lines(text: &str) -> String {
-    text.lines().flat_map(|line| [line, "\n"]).collect()
-}
-
-/// The message as a response: its text, with id, destination and properties as headers.
+/// The message as a response: its body, with id, destination and properties as headers.
 fn shown(
     message: &Message<'_>,
     format: Option<&'static str>,
 ) -> Result<Response<Body>, ServletFailure> {
-    let text = text_of(message, text_message::BODY_BYTES_MAX)
-        .map_err(|error| ServletFailure::new(error.to_string()))?;
-    let format = format.unwrap_or(match text.starts_with('<') {
-        true => "application/xml;charset=utf-8",
-        false => "text/plain;charset=utf-8",
-    });
-    let text = match text.strip_prefix("<?") {
-        Some(rest) => rest.split_once("?>").map_or(&*text, |(_, text)| text),
-        None => &text,
-    };
-    let mut response = response(StatusCode::OK, text.to_owned());
+    let (own_format, body) =
+        servlet_body::taken(message).map_err(|error| ServletFailure::new(error.to_string()))?;
+    let format = format.unwrap_or(own_format);
+    let mut response = response(StatusCode::OK, body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format));
     for (name, value) in FIXED_HEADERS {

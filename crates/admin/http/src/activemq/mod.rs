@@ -15,6 +15,7 @@ mod jolokia;
 mod mbeans;
 mod messages;
 mod policy;
+mod servlet_body;
 mod session;
 mod subscribers;
 mod text_message;
