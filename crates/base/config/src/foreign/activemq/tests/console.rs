@@ -176,3 +176,22 @@ fn the_policy_of_jolokia_is_taken_whole() {
         assert!(refusal(XML, &[("jolokia-access.xml", policy)]).contains("is refused"));
     }
 }
+
+#[test]
+fn the_files_of_6_3_name_the_port() {
+    let spring = "<beans><bean id='jettyServer' class='org.apache.activemq.spring.jetty.JettyServerBean'>\
+        <property name='jettyXmlDirectory' value='${activemq.conf}/jetty'/>\
+        <property name='jettyConfDirectory' value='${activemq.conf}'/></bean></beans>";
+    let xml = "<beans><broker/><import resource='jetty-spring.xml'/></beans>";
+    let properties = (
+        "jetty-spring.properties",
+        "httpsEnabled=false\njetty.http.port=8162",
+    );
+    // A container gets only the files that were changed.
+    for files in [
+        &[properties, ("jetty-spring.xml", spring)][..],
+        &[properties],
+    ] {
+        assert_eq!(config(xml, files).listeners.activemq_api, 8162);
+    }
+}
