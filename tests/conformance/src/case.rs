@@ -187,6 +187,7 @@ impl Case {
             ("slapd", ScenarioNeed::Slapd),
             ("mosquitto_tools", ScenarioNeed::MosquittoTools),
             ("otel_packages", ScenarioNeed::OpenTelemetry),
+            ("rabbitmq_python", ScenarioNeed::RabbitmqPython),
             ("otel_jars", ScenarioNeed::Jars(OTEL_AGENT)),
             ("java_classes", ScenarioNeed::JavaClasses),
         ];

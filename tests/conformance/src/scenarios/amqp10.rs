@@ -3,9 +3,10 @@
 //! Each step has the outcome that it expects of Troika. With `original=rabbitmq` or `original=activemq`, a program
 //! runs the steps in that dialect and prints their outcomes, which `cargo xtask differential amqp10` compares.
 
-use crate::case::ProgramLanguage::{self, Go, Java, Node};
+use crate::case::ProgramLanguage::{self, Go, Java, Node, Python};
 use crate::case::{Case, CaseKind, Program, ServerSetup, plain};
-use crate::toolchain::{GO_AMQP10, QPID_JMS, RABBITMQ_AMQP10};
+use crate::tier::Tier;
+use crate::toolchain::{GO_AMQP10, QPID_JMS, RABBITMQ_AMQP10, ScenarioNeed};
 
 pub struct Amqp10Program {
     pub language: ProgramLanguage,
@@ -50,8 +51,15 @@ pub fn cases() -> impl Iterator<Item = Case> {
         };
         Case::new(it.name, CaseKind::Program(vec![program]))
     });
-    ordinary.chain([Case {
-        setup: ServerSetup::Encrypted,
-        ..plain(Node, "amqp10_tls")
-    }])
+    ordinary.chain([
+        Case {
+            setup: ServerSetup::Encrypted,
+            ..plain(Node, "amqp10_tls")
+        },
+        Case {
+            needs: &[ScenarioNeed::RabbitmqPython],
+            tier: Tier::All,
+            ..plain(Python, "amqp10_rabbitmq_python")
+        },
+    ])
 }

@@ -3,8 +3,8 @@
 //! Each step has the outcome that it expects of Troika. With `original=rabbitmq`, a program prints the outcomes, which
 //! `cargo xtask differential stream` compares.
 
-use crate::case::ProgramLanguage::{self, Go, Java, Python};
-use crate::case::{Case, CaseKind, ClientLocation, Program, ServerSetup, with_argument};
+use crate::case::ProgramLanguage::{self, Go, Java, Node, Python};
+use crate::case::{Case, CaseKind, ClientLocation, Program, ServerSetup, plain, with_argument};
 use crate::toolchain::STREAM_CLIENTS;
 
 pub struct StreamProgram {
@@ -50,7 +50,7 @@ impl StreamProgram {
 
 pub fn cases() -> Vec<Case> {
     let [frames, clients @ ..] = &PROGRAMS;
-    let mut cases = vec![frames.case(&[])];
+    let mut cases = vec![frames.case(&[]), plain(Node, "stream_node")];
     for client in clients {
         cases.push(Case {
             setup: ServerSetup::Encrypted,

@@ -83,6 +83,12 @@ mod tests {
         for case in chosen(&["--all"])
             .iter()
             .filter(|case| case.suite().is_none())
+            // Its client takes too long to install.
+            .filter(|case| {
+                !case
+                    .needs
+                    .contains(&crate::toolchain::ScenarioNeed::RabbitmqPython)
+            })
         {
             assert!(in_ci.contains(&without_versions(case)), "{}", case.name);
         }

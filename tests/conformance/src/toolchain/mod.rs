@@ -38,6 +38,11 @@ const OPENTELEMETRY: [&str; 4] = [
     "rotel==0.0.1a15",
 ];
 
+const RABBITMQ_PYTHON: [&str; 2] = [
+    "rabbitmq-amqp-python-client==1.0.1",
+    "python-qpid-proton==0.40.0",
+];
+
 /// What runs Ansible's collection for RabbitMQ.
 const ANSIBLE: [&str; 5] = [
     "ansible-core==2.19.5",
@@ -139,6 +144,8 @@ pub enum ScenarioNeed {
     Ansible,
     /// The Python packages of OpenTelemetry, and `rotel` with a collector.
     OpenTelemetry,
+    /// RabbitMQ's AMQP 1.0 client for Python. Its installation compiles Proton, which takes a minute.
+    RabbitmqPython,
     /// The Python package that reads YAML.
     Yaml,
     /// A directory with `node_modules`.
@@ -221,6 +228,7 @@ impl ScenarioNeed {
             ScenarioNeed::PythonPackages
             | ScenarioNeed::Ansible
             | ScenarioNeed::OpenTelemetry
+            | ScenarioNeed::RabbitmqPython
             | ScenarioNeed::Yaml => {
                 vec![system::PYTHON]
             }
@@ -260,6 +268,7 @@ impl ScenarioNeed {
             ScenarioNeed::PythonPackages => python_packages("python", &PYTHON)?,
             ScenarioNeed::Ansible => ansible()?,
             ScenarioNeed::OpenTelemetry => python_packages("otel", &OPENTELEMETRY)?,
+            ScenarioNeed::RabbitmqPython => python_packages("rabbitmq-amqp10", &RABBITMQ_PYTHON)?,
             ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"])?,
             ScenarioNeed::NodePackages => node_packages("node", &ours.join("node"))?,
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go"), "")?,
