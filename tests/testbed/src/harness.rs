@@ -675,6 +675,11 @@ impl GatewayHarness {
         turns
     }
 
+    /// Runs one turn of the event loop.
+    pub fn turn(&mut self) {
+        let Ok(_) = self.event_loop.turn(|_| self.alarms);
+    }
+
     /// Runs until nothing is left to do.
     pub fn run(&mut self) {
         for _ in 0..TURNS_MAX {

@@ -54,8 +54,8 @@ section! {
         receive_maximum: u16 = 1024, range(1..=1024);
         /// A client may use this many topic aliases.
         topic_alias_maximum: u16 = 16, range(0..=1024);
-        /// A client may have this many subscriptions. Its CONNECT reads all of them while other clients wait.
-        max_subscriptions: usize = 16_384, range(1..=65_535);
+        /// A client may have this many subscriptions.
+        max_subscriptions: usize = 65_535, range(1..=65_535);
         /// At most this many messages with QoS 0 wait for a session without expiry. With 0, there is no limit.
         max_pending: u32 = 1000;
         /// After its login, a client may send packets up to this size.

@@ -11,7 +11,7 @@ const TRANSIENT_SUFFIX: &str = "qos0";
 /// Reserved, so that no client of another protocol can declare such a queue.
 const SHARED_PREFIX: &str = "amq.mqtt.";
 /// No client of MQTT can publish to such a key.
-const MEMBERSHIP_PREFIX: &str = "$share.";
+pub const MEMBERSHIP_PREFIX: &str = "$share.";
 /// What AMQP 0-9-1 can name.
 const NAME_BYTES_MAX: usize = 255;
 /// `#`, and SHA-256 in hexadecimal digits.

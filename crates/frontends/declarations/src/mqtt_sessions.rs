@@ -91,16 +91,21 @@ pub struct StoredSubscription {
     pub id: Option<u32>,
 }
 
-impl StoredSubscription {
-    /// A binding without options has QoS 1, like those of RabbitMQ's clients of MQTT 3.
-    pub fn of(binding: &BindingSpec) -> StoredSubscription {
-        let arguments = TableRef::parse(&binding.arguments).ok();
+/// A subscription without its filter, which can be long.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SubscriptionTerms {
+    pub options: MqttSubscriptionOptions,
+    pub id: Option<u32>,
+}
+
+impl SubscriptionTerms {
+    /// Reads the arguments of a binding. One without options has QoS 1, like those of RabbitMQ's clients of MQTT 3.
+    pub fn of(arguments: &[u8]) -> SubscriptionTerms {
+        let arguments = TableRef::parse(arguments).ok();
         let options = arguments.and_then(|it| it.find(OPTIONS)?.as_table());
         let number = |name: &str| u32::try_from(options?.find(name)?.as_int()?).ok();
         let flag = |name: &str| options.and_then(|it| it.find(name)?.as_bool()) == Some(true);
-        let filter = arguments.and_then(|it| text_in(it, FILTER));
-        StoredSubscription {
-            filter: filter.map_or_else(|| filter_of(&binding.key).into(), Box::from),
+        SubscriptionTerms {
             options: MqttSubscriptionOptions {
                 qos: match number("qos") {
                     Some(0) => Qos::AtMostOnce,
@@ -116,6 +121,23 @@ impl StoredSubscription {
                 },
             },
             id: number("id").filter(|id| (1..=ID_MAX).contains(id)),
+        }
+    }
+}
+
+/// The filter in the arguments of a binding whose key does not show it, such as that of a shared subscription.
+pub fn filter_in(arguments: &[u8]) -> Option<&str> {
+    text_in(TableRef::parse(arguments).ok()?, FILTER)
+}
+
+impl StoredSubscription {
+    pub fn of(binding: &BindingSpec) -> StoredSubscription {
+        let SubscriptionTerms { options, id } = SubscriptionTerms::of(&binding.arguments);
+        let filter = filter_in(&binding.arguments);
+        StoredSubscription {
+            filter: filter.map_or_else(|| filter_of(&binding.key).into(), Box::from),
+            options,
+            id,
         }
     }
 

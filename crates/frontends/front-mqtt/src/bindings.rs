@@ -4,10 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::id::{BindingId, QueueId, SessionId};
 
+/// So many watches end in one step.
+const FORGOTTEN_MAX: usize = 1024;
+
 #[derive(Default)]
 pub(crate) struct WatchedBindings {
     by_id: BTreeMap<BindingId, SessionId>,
     by_session: BTreeSet<(SessionId, BindingId)>,
+    /// Connections that have ended, and still have watches.
+    ended: Vec<SessionId>,
     /// The bindings that fill the queues of shared subscriptions.
     shares: BTreeMap<BindingId, QueueId>,
     by_share: BTreeMap<QueueId, BindingId>,
@@ -25,12 +30,37 @@ impl WatchedBindings {
         Some(session)
     }
 
+    /// The connection has ended. [`WatchedBindings::sweep`] must follow while [`WatchedBindings::needs_sweep`].
     pub fn forget(&mut self, session: SessionId) {
-        let own = (session, BindingId(0))..=(session, BindingId(u64::MAX));
-        while let Some(&(_, id)) = self.by_session.range(own.clone()).next() {
-            self.by_session.remove(&(session, id));
-            self.by_id.remove(&id);
+        if !self.forget_some(session) {
+            self.ended.push(session);
         }
+    }
+
+    pub fn needs_sweep(&self) -> bool {
+        !self.ended.is_empty()
+    }
+
+    pub fn sweep(&mut self) {
+        if let Some(session) = self.ended.pop() {
+            self.forget(session);
+        }
+    }
+
+    /// Returns whether the connection has no watch left.
+    pub fn forget_some(&mut self, session: SessionId) -> bool {
+        let own = (session, BindingId(0))..=(session, BindingId(u64::MAX));
+        for _ in 0..FORGOTTEN_MAX {
+            let Some(&(_, id)) = self.by_session.range(own.clone()).next() else {
+                return true;
+            };
+            self.by_session.remove(&(session, id));
+            // The next connection of the client may watch it by now.
+            if self.by_id.get(&id) == Some(&session) {
+                self.by_id.remove(&id);
+            }
+        }
+        false
     }
 
     pub fn watch_share(&mut self, id: BindingId, queue: QueueId) {

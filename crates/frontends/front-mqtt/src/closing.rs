@@ -223,7 +223,7 @@ impl MqttConnection {
             ));
         }
         let may_read = |queue| self.rights.may_read_queue(queue, scope.cx);
-        let mut filters = self.filters.iter();
+        let mut filters = self.filters.iter().chain(self.subscriptions_so_far());
         match self.queue.is_none_or(may_read)
             && filters.all(|it| it.is_permitted == it.check(&self.rights, scope))
         {

@@ -184,6 +184,9 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<usize, MqttFault> {
         self.count_input(scope.cx.steady_now());
+        if self.phase == MqttPhase::Opening {
+            self.read_subscriptions(scope)?;
+        }
         let mut at = 0;
         while at < input.end()
             && !self.blocks_input()
@@ -383,8 +386,8 @@ impl MqttConnection {
                     Err(refusal.into())
                 }
             },
-            (MqttToken::Retained, Running) => match result {
-                Err(refusal @ Refusal::LimitReached { .. }) => Err(refusal.into()),
+            (MqttToken::Retained(_), Running) => match result {
+                Err(it @ (Refusal::LimitReached { .. } | Refusal::LowMemory)) => Err(it.into()),
                 Ok(_) | Err(_) => Ok(()),
             },
             (MqttToken::End, Ending) => {
@@ -453,6 +456,7 @@ impl MqttConnection {
         }
         if self.feeds.pace_check.take_if(|at| *at <= now).is_some() {
             self.check_pace(scope);
+            self.follow_postponed_shares(scope)?;
         }
         if let Some(watch) = self.statistics.take_if(|it| it.due <= now) {
             self.send_statistics(watch, scope);

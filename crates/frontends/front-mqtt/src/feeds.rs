@@ -33,6 +33,8 @@ pub(crate) struct MqttFeeds {
     all: Vec<MqttFeed>,
     /// Until the next check of the pace.
     pub declined: Option<Box<RecentDeclines>>,
+    /// The keys of a resumed session's shared subscriptions that have no consumer yet.
+    pub postponed: Vec<Arc<str>>,
     /// When to check whether the client keeps up.
     pub pace_check: Option<SteadyTime>,
     /// Deliveries have exceeded the window.

@@ -1,7 +1,7 @@
 //! The front end of MQTT 3.1, 3.1.1 and 5.
 //!
 //! ```text
-//! CONNECT ── login ── directory (takeover) ── opening (queue, bindings, bookmarks) ── CONNACK
+//! CONNECT ── login ── directory (takeover) ── opening ── resuming (bookmarks, bindings) ── CONNACK
 //! PUBLISH ── incoming ── router ──▶ exchange ──▶ queue of a session ── feeds ── deliver ── outgoing ──▶ PUBLISH
 //! ```
 //!
@@ -44,6 +44,8 @@ mod opening;
 mod operated;
 mod outgoing;
 mod rehearsal;
+mod resuming;
+mod retained;
 mod router;
 mod settings;
 mod shared;
@@ -69,6 +71,7 @@ use absent_sessions::OutdatedSessions;
 use connection::MqttConnection;
 use fault::MqttFault;
 use shared::{MqttOrder, MqttScope, MqttShared, UPKEEP_SESSION};
+use token::MqttToken;
 
 pub use login::CertifiedClientId;
 pub use settings::MqttSettings;
@@ -178,6 +181,12 @@ impl Service for MqttFrontend {
         if session == UPKEEP_SESSION {
             return self.scope(cx).wills_read(event);
         }
+        // The copying for a durable session outlasts its connection.
+        if let Event::Done { token, .. } = &event
+            && let MqttToken::Retained(number) = MqttToken::from(*token)
+        {
+            self.shared.copies.answered(number);
+        }
         self.with(session, cx, |it, scope| it.event(event, scope));
     }
 
@@ -238,6 +247,9 @@ impl Service for MqttFrontend {
     }
 
     fn next_tick(&self, clocks: Clocks) -> Option<Millis> {
+        if self.shared.bindings.needs_sweep() {
+            return Some(Millis(0));
+        }
         let due = [
             self.shared.wills.next_due(),
             self.shared.outdated.next_due(),
@@ -249,6 +261,7 @@ impl Service for MqttFrontend {
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
+        self.shared.bindings.sweep();
         self.scope(cx).publish_due_wills();
         self.scope(cx).update_absent_sessions();
     }
@@ -266,5 +279,6 @@ impl Service for MqttFrontend {
 
     fn after_batch_end(&mut self, cx: &mut Context<'_>) {
         self.shared.groups.delete_abandoned(cx);
+        self.shared.copies.remove_marks(cx);
     }
 }

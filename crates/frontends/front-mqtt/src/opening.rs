@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use broker::command_batch::Command;
-use broker::event::CommandAnswer;
 use broker::id::{Durability, QueueId};
 use broker::limits_met::Limit;
-use broker::queue_bookmarks::{BookmarkQuery, LISTED_MAX};
 use broker::refusal::Refusal;
-use broker::topology::{BindingTarget, Queue, QueueSpec, QueueType, TopologyChange};
+use broker::topology::{Queue, QueueSpec, QueueType, TopologyChange};
 use declarations::mqtt_queues::session_queue;
-use declarations::mqtt_sessions::{durable_session, expiry_change, expiry_s_of, idle_ms_of};
+use declarations::mqtt_sessions::durable_session;
 use formats::language::StoredLanguage;
 use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 use gateway::guard::MqttSessionUse;
@@ -24,9 +22,9 @@ use crate::fault::MqttFault;
 use crate::incoming::check_message;
 use crate::limits::{CLIENT_ID_BYTES_MAX, RETURN_S_MIN, WINDOW_MAX};
 use crate::login::{MqttClaim, MqttLoginRefusal};
+use crate::resuming::Resumption;
 use crate::settings::MqttSettings;
 use crate::shared::{MqttOrder, MqttScope};
-use crate::subscriptions::MqttSubscription;
 use crate::token::MqttToken;
 use crate::wills::{EarlierSession, LastWill};
 
@@ -107,6 +105,8 @@ pub(crate) struct MqttHello {
     has_assigned_keep_alive: bool,
     /// The session whose queue was deleted while it was resumed.
     gone: Option<QueueId>,
+    /// Until the subscriptions of a stored session are read.
+    pub resumption: Option<Resumption>,
 }
 
 impl MqttConnection {
@@ -153,6 +153,7 @@ impl MqttConnection {
             has_assigned_id: connect.client_id.is_empty(),
             has_assigned_keep_alive: self.terms.keep_alive_s != connect.keep_alive_s,
             gone: None,
+            resumption: None,
         }));
         match login {
             Login::Finished(result) => self.login_finished(result, scope),
@@ -289,11 +290,7 @@ impl MqttConnection {
         if self.awaits_rights {
             return Ok(());
         }
-        // The messages of a subscription that counts as refused would be dropped.
-        if self.rights.lacks_answers(scope.cx) {
-            let text = "the rights for the session could not be decided";
-            return Err(MqttFault::new(MqttReason::SERVER_UNAVAILABLE, text));
-        }
+        self.check_decided(scope)?;
         self.phase = MqttPhase::Opening;
         let gone = self.hello.as_ref().and_then(|hello| hello.gone);
         let known = scope.cx.names.queue(&session_queue(&self.client_id));
@@ -310,11 +307,13 @@ impl MqttConnection {
         }
         let resumed =
             known.filter(|it| !self.terms.clean_start && it.id.durability() == Durability::Durable);
-        let (changes, earlier) = match (resumed, known) {
-            (Some(queue), _) => (self.resume(queue, scope)?, EarlierSession::Resumed),
-            (None, Some(_)) => (self.replace(known, scope), EarlierSession::Discarded),
-            (None, None) => (self.replace(known, scope), EarlierSession::Absent),
-        };
+        if let Some(queue) = resumed {
+            self.resume(queue, scope)?;
+            scope.client_returned(self.session, &self.client_key(), EarlierSession::Resumed);
+            return Ok(());
+        }
+        let earlier = known.map_or(EarlierSession::Absent, |_| EarlierSession::Discarded);
+        let changes = self.replace(known, scope);
         let has_changes = !changes.is_empty();
         if has_changes {
             let token = MqttToken::Change.into();
@@ -348,54 +347,6 @@ impl MqttConnection {
         delete.into_iter().chain(declare).collect()
     }
 
-    /// The consumer has no credit yet, and keeps the queue from expiring.
-    fn resume(
-        &mut self,
-        queue: &Queue,
-        scope: &mut MqttScope<'_, '_>,
-    ) -> Result<Vec<TopologyChange>, MqttFault> {
-        self.attach(queue.id, None, scope)?;
-        self.queue = Some(queue.id);
-        let exchange = scope
-            .cx
-            .names
-            .address(&scope.shared.exchange)
-            .map(|it| it.id);
-        let bindings = scope
-            .cx
-            .topology
-            .bindings_to(BindingTarget::Queue(queue.id));
-        let bindings = bindings
-            .iter()
-            .filter(|it| Some(it.spec.source) == exchange);
-        for binding in bindings.clone() {
-            scope.shared.bindings.watch(binding.id, self.session);
-        }
-        let subscriptions = bindings.map(|it| MqttSubscription::of(&it.spec, &self.rights, scope));
-        self.filters = subscriptions.collect();
-
-        let mut changes = Vec::new();
-        if (self.rights.check_session(MqttSessionUse::Discard, scope.cx)).is_err() {
-            self.terms.expiry_s = expiry_s_of(&queue.spec);
-        } else if queue.spec.options.idle_ms != idle_ms_of(self.terms.expiry_s)
-            || scope.shared.settings.is_outdated(&queue.spec)
-        {
-            let spec = scope.shared.settings.applied_to(queue.spec.clone());
-            changes.push(expiry_change(&spec, self.terms.expiry_s));
-        }
-        // An operator may have deleted the queue of a shared subscription, or its binding.
-        for place in self
-            .filters
-            .iter()
-            .filter_map(|it| it.permitted_place(scope.shared.mapping))
-        {
-            if place.binding(scope).is_none() {
-                changes.extend(place.declarations(&scope.shared.exchange));
-            }
-        }
-        Ok(changes)
-    }
-
     /// A queue that is gone is noticed when its bookmarks are read.
     pub fn attach_answered(&self, refusal: Option<Refusal>) -> Result<(), MqttFault> {
         match refusal {
@@ -406,7 +357,7 @@ impl MqttConnection {
 
     pub fn session_changed(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
         if let Some(queue) = self.queue {
-            return self.read_bookmarks(queue, None, scope);
+            return self.finish_resuming(queue, scope);
         }
         if self.terms.expiry_s > 0 {
             self.attach_new_session(scope)?;
@@ -424,56 +375,11 @@ impl MqttConnection {
         self.attach(queue.id, None, scope)
     }
 
-    fn read_bookmarks(
-        &self,
-        queue: QueueId,
-        after: Option<Arc<str>>,
-        scope: &mut MqttScope<'_, '_>,
-    ) -> Result<(), MqttFault> {
-        let (token, query) = (MqttToken::Bookmarks.into(), BookmarkQuery::After(after));
-        self.request(
-            Command::ReadQueueBookmarks {
-                token,
-                queue,
-                query,
-            },
-            scope,
-        )
-    }
-
-    pub fn bookmarks_read(
-        &mut self,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut MqttScope<'_, '_>,
-    ) -> Result<(), MqttFault> {
-        let queue = self.queue.expect("only a resumed session is read");
-        let exists = scope.cx.topology.queue_by_id(queue).is_some();
-        let bookmarks = match result {
-            Ok(CommandAnswer::QueueBookmarks(bookmarks)) if exists => bookmarks,
-            Ok(_) | Err(Refusal::NotFound { .. }) => return self.open_again(scope),
-            Err(refusal) => return Err(refusal.into()),
-        };
-        for (name, value) in &bookmarks {
-            self.incoming.restore(name);
-            self.outgoing.restore(name, *value);
-        }
-        if let Some((last, _)) = bookmarks.get(LISTED_MAX - 1) {
-            return self.read_bookmarks(queue, Some(Arc::clone(last)), scope);
-        }
-        let keys = Vec::from_iter(self.filters.iter().map(|it| Arc::clone(&it.key)));
-        for key in keys {
-            self.follow_share(&key, scope)?;
-        }
-        self.accept(true, scope);
-        self.resume_deliveries(queue, scope);
-        Ok(())
-    }
-
     /// The session has expired or was deleted while it was resumed.
-    fn open_again(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
+    pub fn open_again(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
         let hello = self.hello.as_mut().expect("CONNACK is not sent");
-        hello.gone = self.queue.take();
-        scope.shared.bindings.forget(self.session);
+        (hello.gone, hello.resumption) = (self.queue.take(), None);
+        while !scope.shared.bindings.forget_some(self.session) {}
         (self.filters, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.phase = MqttPhase::Queued;
         self.open(scope)
@@ -520,7 +426,7 @@ impl MqttConnection {
         }
     }
 
-    fn accept(&mut self, session_present: bool, scope: &mut MqttScope<'_, '_>) {
+    pub fn accept(&mut self, session_present: bool, scope: &mut MqttScope<'_, '_>) {
         let mut buffer = Vec::new();
         let answer = MqttConnAck {
             session_present,

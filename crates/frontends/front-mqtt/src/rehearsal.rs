@@ -1,6 +1,8 @@
 //! The [rehearsals](Rehearsal) of packets, and of the opening of a session.
 
-use broker::topology::BindingTarget;
+use std::sync::Arc;
+
+use broker::topology::Binding;
 use declarations::mqtt_queues::session_queue;
 use gateway::access::{Action, User};
 use gateway::guard::{MqttSessionUse, Rehearsal};
@@ -87,7 +89,7 @@ impl MqttConnection {
             {
                 rights.may_keep_session(cx);
             }
-            self.rehearse_session(scope, rehearsal);
+            self.rehearse_session(rehearsal);
             if let Some(topic) = will_topic {
                 rehearsal.keep_following();
                 let _ =
@@ -98,12 +100,10 @@ impl MqttConnection {
 
     /// The earlier connection of the client id may have changed the session since the login.
     pub fn opening_must_wait(&self, scope: &MqttScope<'_, '_>) -> bool {
-        (self.rights).must_wait(scope.cx, |rehearsal| {
-            self.rehearse_session(scope, rehearsal)
-        })
+        (self.rights).must_wait(scope.cx, |rehearsal| self.rehearse_session(rehearsal))
     }
 
-    fn rehearse_session(&self, scope: &MqttScope<'_, '_>, rehearsal: &Rehearsal<'_, '_>) {
+    fn rehearse_session(&self, rehearsal: &Rehearsal<'_, '_>) {
         let Rehearsal { rights, cx } = *rehearsal;
         if self.terms.expiry_s > 0 {
             rights.may_keep_session(cx);
@@ -112,14 +112,26 @@ impl MqttConnection {
             return;
         };
         let _ = rights.check_session(MqttSessionUse::Discard, cx);
-        if !self.terms.clean_start && rehearsal.needs_queue(Action::Read, queue.id) {
-            for binding in cx
-                .topology
-                .bindings_to(BindingTarget::Queue(queue.id))
-                .iter()
-            {
-                MqttSubscription::of(&binding.spec, rights, scope);
-            }
+        if !self.terms.clean_start {
+            rehearsal.needs_queue(Action::Read, queue.id);
         }
+    }
+
+    /// For a slice of the subscriptions of a resumed session.
+    pub fn bindings_must_wait(&self, bindings: &[Arc<Binding>], scope: &MqttScope<'_, '_>) -> bool {
+        self.rights.must_wait(scope.cx, |_| {
+            for binding in bindings {
+                MqttSubscription::of(&binding.spec, &self.rights, scope);
+            }
+        })
+    }
+
+    /// For the consumers of the shared subscriptions with these keys.
+    pub fn shares_must_wait(&self, keys: &[Arc<str>], scope: &MqttScope<'_, '_>) -> bool {
+        self.rights.must_wait(scope.cx, |_| {
+            for subscription in keys.iter().flat_map(|key| self.filters.with_key(key)) {
+                subscription.check(&self.rights, scope);
+            }
+        })
     }
 }

@@ -21,6 +21,7 @@ use crate::fault::MqttFault;
 use crate::groups::SharedGroups;
 use crate::login::MqttLogins;
 use crate::outgoing::ReservedId;
+use crate::retained::UnfinishedCopies;
 use crate::router::MqttRouter;
 use crate::settings::MqttSettings;
 use crate::wills::WaitingWills;
@@ -41,6 +42,7 @@ pub(crate) struct MqttShared {
     /// The connections that consume each shared queue.
     pub share_consumers: BTreeSet<(QueueId, SessionId)>,
     pub wills: WaitingWills,
+    pub copies: UnfinishedCopies,
     /// The unacknowledged deliveries with QoS 1 of durable sessions without a connection.
     pub parked: IdMap<QueueId, Box<[ReservedId]>>,
     /// The exchanges that clients have used.
@@ -80,6 +82,7 @@ impl MqttShared {
             groups: SharedGroups::new(mapping),
             share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),
+            copies: UnfinishedCopies::default(),
             parked: IdMap::default(),
             exchanges: BTreeMap::new(),
             orders: VecDeque::new(),

@@ -8,11 +8,12 @@ use broker::command_batch::Command;
 use broker::id::{BindingId, NamespaceId};
 use broker::limits_met::Limit;
 use broker::refusal::Refusal;
-use broker::retained::{RetainedCommand, RetainedCopy};
 use broker::topology::{BindingTarget, BindingTargetName, QueueSpec, TopologyChange};
 use broker::work::cost;
 use declarations::mqtt_queues::{membership_key, session_queue};
-use declarations::mqtt_sessions::{StoredSubscription, shared_spec, volatile_session};
+use declarations::mqtt_sessions::{
+    StoredSubscription, SubscriptionTerms, shared_spec, volatile_session,
+};
 use formats::mqtt::topics::TopicMapping;
 use gateway::refused_change::{ChangeKind, RefusedChange, binding_name};
 use mqtt::{
@@ -26,13 +27,14 @@ use crate::fault::MqttFault;
 use crate::feeds::ShareTerms;
 use crate::groups::{SharedGroups, SharedPlace};
 use crate::limits::{FILTER_LEVELS_MAX, FILTER_SLICE, FILTERS_MAX, SHARES_MAX, TOPIC_BYTES_MAX};
+use crate::retained::WantedCopies;
 use crate::shared::MqttScope;
 use crate::subscriptions::MqttSubscription;
 use crate::token::MqttToken;
 
 const SUBSCRIPTIONS: Limit =
     Limit::set_by("subscriptions of an MQTT session", "mqtt.max_subscriptions");
-const SHARES: Limit = Limit::fixed("subscriptions of an MQTT session with shared ones");
+const SHARES: Limit = Limit::fixed("shared subscriptions of an MQTT session");
 
 /// A SUBSCRIBE or UNSUBSCRIBE that has no answer yet.
 #[derive(Default)]
@@ -181,30 +183,30 @@ impl MqttConnection {
     ) -> Result<(), MqttFault> {
         let mut pending = self.begin_slice(packet.id, packet.filters.map(|it| it.0), scope)?;
         let queue: Arc<str> = session_queue(&self.client_id).into();
-        let (id, mut count, mut copies) = (
+        let (id, mut copies) = (
             packet.properties.subscription_id(),
-            self.filters.count(),
-            Vec::<(Arc<str>, u64)>::new(),
+            Vec::<WantedCopies>::new(),
         );
+        let (mut count, mut shares) = (self.filters.count(), self.filters.shared().len());
         for (filter, options) in packet.filters.skip(pending.first).take(FILTER_SLICE) {
             let planned = self
                 .plan_filter((filter, options, id), scope)
                 .and_then(|planned| {
                     let is_new = self.filters.with_key(&planned.key).is_empty()
                         && !pending.added.contains_key(&planned.key);
-                    let max = scope.shared.settings.mqtt.max_subscriptions;
-                    let max = if planned.is_shared() {
-                        max.min(SHARES_MAX)
+                    let (known, max, limit, kind) = if planned.is_shared() && shares >= SHARES_MAX {
+                        (shares, SHARES_MAX, SHARES, "shared ")
                     } else {
-                        max
+                        (
+                            count,
+                            scope.shared.settings.mqtt.max_subscriptions,
+                            SUBSCRIPTIONS,
+                            "",
+                        )
                     };
-                    if is_new && count >= max {
-                        let text = format!("a session must not have more than {max} subscriptions");
-                        let limit = if max < scope.shared.settings.mqtt.max_subscriptions {
-                            SHARES
-                        } else {
-                            SUBSCRIPTIONS
-                        };
+                    if is_new && known >= max {
+                        let text =
+                            format!("a session must not have more than {max} {kind}subscriptions");
                         return Err(MqttFault::new(MqttReason::QUOTA_EXCEEDED, text).at(limit));
                     }
                     Ok((planned, is_new))
@@ -212,6 +214,7 @@ impl MqttConnection {
             match planned {
                 Ok((planned, is_new)) => {
                     count += usize::from(is_new);
+                    shares += usize::from(is_new && planned.is_shared());
                     pending
                         .reasons
                         .push(MqttReason::granted(planned.stored.options.qos).0);
@@ -244,18 +247,7 @@ impl MqttConnection {
         if !self.request_change(changes, pending, scope)? {
             return Ok(());
         }
-        for (key, label) in copies {
-            let copy = RetainedCopy {
-                token: Some(MqttToken::Retained.into()),
-                namespace: self.namespace,
-                source: Arc::clone(&scope.shared.exchange),
-                queue: Arc::clone(&queue),
-                key,
-                label,
-            };
-            self.request(RetainedCommand::Copy(copy).into(), scope)?;
-        }
-        Ok(())
+        self.copy_retained(copies, scope)
     }
 
     fn plan_filter(
@@ -292,7 +284,7 @@ impl MqttConnection {
         Ok(MqttSubscription {
             arguments: stored.arguments(&key),
             key,
-            stored,
+            stored: SubscriptionTerms { options, id },
             is_permitted: true,
         })
     }
@@ -435,6 +427,7 @@ impl MqttConnection {
             self.leave_share(key, scope);
         }
         self.filters.change(&pending.removed, pending.added);
+        self.charge_filters(scope);
         let total = &mut scope.shared.counters.subscriptions;
         *total = *total + self.filters.count() as u64 - before as u64;
         if self.queue.is_none() && !keys.is_empty() {

@@ -4,11 +4,14 @@
 //! trie: each level costs three binary searches, and the list needs no index.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
+use broker::memory::{MemoryCharge, MemoryHolder, MemoryKind};
 use broker::topology::{BindingSpec, Pattern};
-use declarations::mqtt_queues::is_membership_key;
-use declarations::mqtt_sessions::StoredSubscription;
+use broker::work::cost;
+use declarations::mqtt_queues::{MEMBERSHIP_PREFIX, is_membership_key};
+use declarations::mqtt_sessions::{SubscriptionTerms, filter_in};
 use formats::mqtt::topics::TopicMapping;
 use gateway::client_memory::ENTRY_BYTES;
 use gateway::guard::Rights;
@@ -19,13 +22,19 @@ use crate::shared::MqttScope;
 
 /// With more changes, one pass over the list costs less than moving its end for each.
 const SINGLE_CHANGES_MAX: usize = 32;
+/// An item of the list, and the watch of its binding. Key and arguments are shared with the binding.
+const SUBSCRIPTION_BYTES: usize = size_of::<MqttSubscription>() + 2 * ENTRY_BYTES;
+/// The work to read a subscription and to check its right, without the bytes of its key.
+const SUBSCRIPTION_COST: u64 = 1_000;
+/// So many subscriptions of a durable session count for its connection, which then needs no second holder.
+const FEW_MAX: usize = 16;
 
 pub(crate) struct MqttSubscription {
     /// It identifies the subscription in its session. That of a shared one is its membership key.
     pub key: Arc<str>,
     /// As the binding has them.
     pub arguments: Arc<[u8]>,
-    pub stored: StoredSubscription,
+    pub stored: SubscriptionTerms,
     /// A subscription whose right was revoked stays, and gets no messages.
     pub is_permitted: bool,
 }
@@ -39,7 +48,7 @@ impl MqttSubscription {
         let mut subscription = MqttSubscription {
             key: Arc::clone(&binding.key),
             arguments: Arc::clone(&binding.arguments),
-            stored: StoredSubscription::of(binding),
+            stored: SubscriptionTerms::of(&binding.arguments),
             is_permitted: false,
         };
         subscription.is_permitted = subscription.check(rights, scope);
@@ -53,7 +62,7 @@ impl MqttSubscription {
     /// `None` unless the subscription is shared.
     pub fn place(&self, mapping: TopicMapping) -> Option<SharedPlace> {
         self.is_shared()
-            .then(|| SharedPlace::of(&self.stored.filter, mapping))?
+            .then(|| SharedPlace::of(filter_in(&self.arguments)?, mapping))?
     }
 
     pub fn permitted_place(&self, mapping: TopicMapping) -> Option<SharedPlace> {
@@ -64,6 +73,8 @@ impl MqttSubscription {
     pub fn check(&self, rights: &Rights, scope: &MqttScope<'_, '_>) -> bool {
         let place = self.place(scope.shared.mapping);
         let key = place.as_ref().map_or(&self.key, |place| &place.key);
+        let work = SUBSCRIPTION_COST + cost::FILTER_STEP * key.len() as u64;
+        scope.cx.topology.work().charge(work);
         rights.check_filter(key, scope.cx).is_ok()
     }
 }
@@ -74,22 +85,20 @@ pub(crate) struct SessionFilters {
     sorted: Vec<MqttSubscription>,
     /// Of all that this connection has had.
     highest_qos: Option<Qos>,
-}
-
-impl FromIterator<MqttSubscription> for SessionFilters {
-    fn from_iter<I: IntoIterator<Item = MqttSubscription>>(subscriptions: I) -> SessionFilters {
-        let mut sorted = Vec::from_iter(subscriptions);
-        sorted.sort_by(|one, other| one.key.cmp(&other.key));
-        sorted.shrink_to_fit();
-        let highest_qos = sorted.iter().map(|it| it.stored.options.qos).max();
-        SessionFilters {
-            sorted,
-            highest_qos,
-        }
-    }
+    /// Set if the list counts as stored data.
+    charge: Option<Box<MemoryCharge>>,
 }
 
 impl SessionFilters {
+    /// The subscriptions must be sorted by key.
+    pub fn of_sorted(sorted: Vec<MqttSubscription>) -> SessionFilters {
+        SessionFilters {
+            highest_qos: sorted.iter().map(|it| it.stored.options.qos).max(),
+            sorted,
+            charge: None,
+        }
+    }
+
     pub fn count(&self) -> usize {
         self.sorted.len()
     }
@@ -104,8 +113,20 @@ impl SessionFilters {
     }
 
     pub fn with_key(&self, key: &str) -> &[MqttSubscription] {
-        let rest = &self.sorted[self.sorted.partition_point(|it| *it.key < *key)..];
-        &rest[..rest.partition_point(|it| *it.key == *key)]
+        &self.sorted[self.range_of(key)]
+    }
+
+    fn range_of(&self, key: &str) -> Range<usize> {
+        let start = self.sorted.partition_point(|it| *it.key < *key);
+        let equal = self.sorted[start..].iter().take_while(|it| *it.key == *key);
+        start..start + equal.count()
+    }
+
+    /// The subscriptions whose keys begin like that of a shared one.
+    pub fn shared(&self) -> &[MqttSubscription] {
+        let start = (self.sorted).partition_point(|it| *it.key < *MEMBERSHIP_PREFIX);
+        let rest = &self.sorted[start..];
+        &rest[..rest.partition_point(|it| it.key.starts_with(MEMBERSHIP_PREFIX))]
     }
 
     /// The added subscriptions replace those with the same keys.
@@ -118,17 +139,25 @@ impl SessionFilters {
             removed.iter().for_each(|key| self.remove(key));
             return added.into_values().for_each(|it| self.insert(it));
         }
-        (self.sorted).retain(|it| !removed.contains(&it.key) && !added.contains_key(&it.key));
         let qos = added.values().map(|it| it.stored.options.qos).max();
         self.highest_qos = self.highest_qos.max(qos);
-        self.sorted.extend(added.into_values());
-        // Merges the two runs.
-        self.sorted.sort_by(|one, other| one.key.cmp(&other.key));
+        let mut edits = BTreeMap::from_iter(removed.iter().map(|key| (Arc::clone(key), None)));
+        edits.extend(added.into_iter().map(|(key, it)| (key, Some(it))));
+        // Keys can be long, so the pass compares none.
+        let places = Vec::from_iter(edits.keys().map(|key| self.range_of(key)));
+        let (mut old, mut at) = (std::mem::take(&mut self.sorted).into_iter(), 0);
+        self.sorted.reserve_exact(old.len() + edits.len());
+        for (place, new) in places.into_iter().zip(edits.into_values()) {
+            self.sorted.extend(old.by_ref().take(place.start - at));
+            old.by_ref().take(place.len()).for_each(drop);
+            self.sorted.extend(new);
+            at = place.end;
+        }
+        self.sorted.extend(old);
     }
 
     fn remove(&mut self, key: &str) {
-        let start = self.sorted.partition_point(|it| *it.key < *key);
-        self.sorted.drain(start..start + self.with_key(key).len());
+        self.sorted.drain(self.range_of(key));
     }
 
     /// Replaces those with the same key.
@@ -151,12 +180,20 @@ impl SessionFilters {
         }
     }
 
-    /// An estimate for the account of memory.
+    /// Counts a long list as stored data, like its bindings. So the connection stays small enough to consume and to
+    /// unsubscribe while its user has its share of the memory.
+    pub fn charge_as_stored(&mut self, holder: impl FnOnce() -> MemoryHolder) {
+        let bytes = (self.sorted.len() * SUBSCRIPTION_BYTES) as u64;
+        if let Some(charge) = &mut self.charge {
+            charge.set(bytes);
+        } else if self.sorted.len() > FEW_MAX {
+            self.charge = Some(Box::new(holder().charge(MemoryKind::Stored, bytes)));
+        }
+    }
+
+    /// What counts for the connection in the account of memory.
     pub fn state_bytes(&self) -> usize {
-        // Keys and arguments are shared with the bindings.
-        let filters = self.sorted.iter().map(|it| it.stored.filter.len());
-        self.sorted.len() * (size_of::<MqttSubscription>() + 2 * ENTRY_BYTES)
-            + filters.sum::<usize>()
+        usize::from(self.charge.is_none()) * self.sorted.len() * SUBSCRIPTION_BYTES
     }
 }
 
@@ -213,9 +250,36 @@ fn split<'s>(
 
 #[cfg(test)]
 mod tests {
-    use mqtt::MqttSubscriptionOptions;
-
     use super::*;
+
+    fn subscription(key: &str, id: u32) -> MqttSubscription {
+        MqttSubscription {
+            key: key.into(),
+            arguments: Arc::default(),
+            stored: SubscriptionTerms {
+                id: Some(id),
+                ..SubscriptionTerms::default()
+            },
+            is_permitted: true,
+        }
+    }
+
+    #[test]
+    fn few_and_many_changes_keep_the_list_sorted() {
+        let (mut filters, mut model) =
+            (SessionFilters::default(), BTreeMap::<Arc<str>, u32>::new());
+        for (round, count) in (1_u32..).zip([100_u32, 3, 70, 10, 200]) {
+            let keys =
+                |step: u32| (0..count).map(move |it| Arc::<str>::from((it * step).to_string()));
+            let removed: BTreeSet<Arc<str>> = keys(round + 1).collect();
+            model.retain(|key, _| !removed.contains(key));
+            model.extend(keys(round).map(|key: Arc<str>| (key, round)));
+            let added = keys(round).map(|key| (Arc::clone(&key), subscription(&key, round)));
+            filters.change(&removed, added.collect());
+            let found = filters.iter().map(|it| (&it.key, it.stored.id));
+            assert!(found.eq(model.iter().map(|(key, id)| (key, Some(*id)))));
+        }
+    }
 
     /// All texts of up to three of these words.
     fn texts(words: &[&str]) -> Vec<String> {
@@ -232,17 +296,9 @@ mod tests {
     fn the_list_matches_as_the_exchange_does() {
         let mut keys = texts(&["", "a", "a-", "ab", "*", "#"]);
         keys.retain(|key| !key.contains("#."));
-        let filters = SessionFilters::from_iter(keys.iter().map(|key| MqttSubscription {
-            key: key.as_str().into(),
-            arguments: Arc::default(),
-            stored: StoredSubscription {
-                filter: key.as_str().into(),
-                options: MqttSubscriptionOptions::default(),
-                id: None,
-            },
-            is_permitted: true,
-        }));
         keys.sort();
+        let filters =
+            SessionFilters::of_sorted(keys.iter().map(|it| subscription(it, 1)).collect());
         for topic in texts(&["", "a", "a-", "b", "*", "#"]) {
             let mut found = Vec::new();
             filters.visit_matches(&topic, &mut |it| found.push(it.key.to_string()));

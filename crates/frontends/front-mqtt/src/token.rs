@@ -19,7 +19,8 @@ pub(crate) enum MqttToken {
     Bookmarks,
     Attach,
     Will,
-    Retained,
+    /// Retained messages are copied for the [mark](crate::retained) with this number; 0 without one.
+    Retained(u64),
     End,
     /// A page of the wills of the namespace with this id.
     Wills(u64),
@@ -37,7 +38,7 @@ impl From<MqttToken> for Token {
             MqttToken::Bookmarks => (5, 0),
             MqttToken::Attach => (6, 0),
             MqttToken::Will => (7, 0),
-            MqttToken::Retained => (8, 0),
+            MqttToken::Retained(number) => (8, number),
             MqttToken::End => (9, 0),
             MqttToken::Wills(number) => (10, number),
         };
@@ -57,7 +58,7 @@ impl From<Token> for MqttToken {
             5 => MqttToken::Bookmarks,
             6 => MqttToken::Attach,
             7 => MqttToken::Will,
-            8 => MqttToken::Retained,
+            8 => MqttToken::Retained(number),
             9 => MqttToken::End,
             10 => MqttToken::Wills(number),
             _ => MqttToken::Ignored,

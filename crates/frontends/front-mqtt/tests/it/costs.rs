@@ -1,10 +1,12 @@
 //! What one client can cost the server and the other clients.
 
-use broker::id::Durability;
+use broker::id::{Durability, NamespaceId};
+use broker::memory::MemoryKind;
 use broker::topology::{BindingTargetName, Overflow, QueueSpec, TopologyChange};
+use broker::work::TURN;
 use gateway::frontend::{Alarms, CloseMode, ProcessMemory};
 use gateway::output_budget::STALL_MS;
-use mqtt::{MqttPacket, MqttPublish};
+use mqtt::{MqttPacket, MqttPublish, MqttVersion};
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message};
 
@@ -200,4 +202,70 @@ fn a_message_that_a_full_queue_refuses_reaches_nobody() {
     sender.publish(node, "a", "unanswered", 0);
     assert_eq!(other.read(node), "publish a=fits; publish a=unanswered");
     assert_eq!(other.subscribe(node, "#", 0), "suback 0");
+}
+
+/// A session of the client `a`, whose client has left.
+fn stored_session(node: &mut GatewayHarness, filters: &[String]) {
+    let mut peer = MqttPeer::open(node, lasting("a"));
+    let filters = Vec::from_iter(filters.iter().map(|filter| (&**filter, 0x21)));
+    let answer = peer.subscribe_all(node, &filters, &[]);
+    assert_eq!(answer.matches(" 1").count(), filters.len());
+    peer.leave(node);
+    node.run_due();
+}
+
+#[test]
+fn a_large_session_is_resumed_while_its_user_has_its_share_of_the_memory() {
+    let node = &mut harness();
+    let plain = (0..2000).map(|number| format!("n/{number}"));
+    let shared = (0..400).map(|number| format!("$share/g/s/{number}"));
+    stored_session(node, &Vec::from_iter(plain.chain(shared)));
+    let mut sender = MqttPeer::open(node, clean("p"));
+    sender.publish(node, "n/7", "kept", 1);
+    let account = node.topology().memory().clone();
+    account.set_exact_limit(64 * MB as u64);
+    let holder = account.holder("", NamespaceId::DEFAULT);
+    let share = holder.charge(MemoryKind::Stored, 64 * MB as u64);
+
+    let (mut peer, answer) = MqttPeer::connect(node, lasting("a"));
+    assert_eq!(answer, "connack present; publish n/7=kept q1 #1");
+    assert_eq!(peer.subscribe(node, "new", 0), "suback 0x97");
+    assert_eq!(peer.unsubscribe(node, &["n/7"]), "unsuback 0");
+    let consumers = |node: &mut GatewayHarness| {
+        node.advance_time(3_000);
+        node.connection_report(peer.session).unwrap().consumers
+    };
+    assert!((2..400).contains(&consumers(node)));
+    drop(share);
+    assert_eq!(consumers(node), 401);
+}
+
+#[test]
+fn the_subscriptions_of_a_resumed_session_are_read_in_several_turns() {
+    let node = &mut harness();
+    let long = "x".repeat(2000);
+    stored_session(
+        node,
+        &Vec::from_iter((0..1100).map(|number| format!("{number}/{long}"))),
+    );
+    let mut peer = MqttPeer::dial(node, MqttVersion::V5);
+    let mut connect = Vec::new();
+    MqttPacket::Connect(lasting("a")).encode(MqttVersion::V5, &mut connect);
+    node.send_later(peer.session, &connect);
+    let (work, mut turns) = (node.topology().work().clone(), Vec::new());
+    while peer.read(node).is_empty() {
+        let before = work.spent();
+        node.turn();
+        turns.push(work.spent() - before);
+        assert!(turns.len() < 100);
+    }
+    let is_short = turns.iter().all(|spent| *spent < TURN);
+    assert!(
+        is_short && turns.iter().sum::<u64>() > 2 * TURN,
+        "{turns:?}"
+    );
+    for number in [0, 1099] {
+        let answer = peer.publish(node, &format!("{number}/{long}"), "x", 0);
+        assert!(answer.starts_with("publish"), "{answer}");
+    }
 }

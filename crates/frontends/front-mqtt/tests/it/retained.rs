@@ -1,7 +1,8 @@
 //! Retained messages.
 
-use mqtt::{MqttPacket, MqttProperty, MqttPublish};
-use testbed::mqtt_client::{MqttPeer, clean, harness, message, properties};
+use mqtt::{MqttAck, MqttPacket, MqttProperty, MqttPublish};
+use testbed::harness::GatewayHarness;
+use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
 
 use crate::restart;
 
@@ -114,4 +115,72 @@ fn a_filter_that_a_packet_repeats_gets_one_copy() {
         peer.subscribe_all(node, &[("a", 1), ("a", 1), ("a", 0)], &[]),
         "suback 1 1 0; publish a=x retain"
     );
+}
+
+/// Acknowledges deliveries until none comes. Returns `seen` with all of them.
+fn take_all(node: &mut GatewayHarness, peer: &mut MqttPeer, mut seen: String) -> String {
+    let mut read = 0;
+    while read < seen.len() {
+        let ids = seen[read..].split('#').skip(1);
+        let ids = ids.map(|it| it.split([' ', ';']).next().unwrap().parse().unwrap());
+        let acks = Vec::from_iter(ids.map(|id| MqttPacket::PubAck(MqttAck::new(id))));
+        read = seen.len();
+        seen += &peer.send_all(node, acks);
+    }
+    seen
+}
+
+#[test]
+fn a_new_lead_copies_again_only_what_the_last_one_has_not_finished() {
+    let node = &mut harness();
+    let (mut sender, large) = (MqttPeer::open(node, clean("p")), "x".repeat(3 << 20));
+    sender.retain(node, "done", "x", 1);
+    for number in 0..4 {
+        sender.retain(node, &format!("large/{number}"), &large, 1);
+    }
+    for ends_lead in [false, true] {
+        let mut peer = MqttPeer::open(node, lasting(&ends_lead.to_string()));
+        peer.subscribe(node, "done", 1);
+        peer.puback(node, 1);
+        assert_eq!(
+            peer.subscribe(node, "large/#", 1).matches("retain").count(),
+            2
+        );
+        node.disconnect(peer.session);
+        if ends_lead {
+            restart(node);
+        }
+        let (mut peer, answer) = MqttPeer::connect(node, lasting(&ends_lead.to_string()));
+        let seen = take_all(node, &mut peer, answer);
+        assert!(
+            seen.contains("large/3=") && !seen.contains("done"),
+            "{seen}"
+        );
+        assert_eq!(
+            seen.matches("retain").count(),
+            if ends_lead { 6 } else { 4 }
+        );
+        restart(node);
+        let answer = MqttPeer::connect(node, lasting(&ends_lead.to_string())).1;
+        assert_eq!(answer, "connack present");
+    }
+}
+
+/// The acknowledgements wait behind the SUBSCRIBE, so most of its requests wait for room in the queue.
+#[test]
+fn thousands_of_filters_in_one_packet_get_their_retained_messages() {
+    let node = &mut harness();
+    let topics = Vec::from_iter((0..3000).map(|number| format!("t/{number}")));
+    let retained = topics.iter().map(|topic| {
+        MqttPacket::Publish(MqttPublish {
+            retain: true,
+            ..message(topic, "x", 1, 1)
+        })
+    });
+    MqttPeer::open(node, clean("p")).send_all(node, retained);
+    let mut peer = MqttPeer::open(node, clean("a"));
+    let filters = Vec::from_iter(topics.iter().map(|topic| (&**topic, 1)));
+    let answer = peer.subscribe_all(node, &filters, &[]);
+    let seen = take_all(node, &mut peer, answer);
+    assert_eq!(seen.matches("retain").count(), 3000);
 }

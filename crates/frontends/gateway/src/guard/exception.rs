@@ -38,8 +38,8 @@ pub enum Exception {
     /// the cluster. No definition chooses the objects.
     BridgeState,
     /// The MQTT front end removes shared subscriptions without members, and sessions that end with their connection.
-    /// The right for that was checked when their expiry was set. It also applies the settings to stored sessions. It
-    /// names only its own queues.
+    /// The right for that was checked when their expiry was set. It also applies the settings to stored sessions, and
+    /// removes the bookmarks that it has set for the copying of retained messages. It names only its own queues.
     SessionUpkeep,
     /// A will outlasts its connection. The right to send it was checked when it was stored.
     Wills,
@@ -131,6 +131,12 @@ impl Exception {
                 (Command::DeleteQueue { name, .. }, _)
                 | (_, Some(Change::DeleteQueue { name })) => MqttQueue::of(name).is_some(),
                 (_, Some(Change::ConfigureQueue(spec))) => MqttQueue::of(&spec.name).is_some(),
+                (
+                    Command::SetQueueBookmarks {
+                        change, accepted, ..
+                    },
+                    _,
+                ) => accepted.is_empty() && change.values.iter().all(|(_, value)| value.is_none()),
                 _ => false,
             },
             Exception::Recovery => match command {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use broker::id::SessionId;
 use broker::topology::{BindingTarget, Pattern, Queue, TopicPermission, TopologyChange};
+use broker::work::cost;
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::mqtt_queues::{
@@ -263,6 +264,8 @@ impl Rights {
         }
         let bindings = cx.topology.bindings_to(BindingTarget::Queue(queue.id));
         bindings.iter().all(|binding| {
+            let steps = cost::FILTER_STEP * binding.spec.key.len() as u64;
+            cx.topology.work().charge(cost::FILTER + steps);
             let source = cx.topology.address_by_id(binding.spec.source);
             source.is_none_or(|source| {
                 self.check_mqtt_binding(&source.spec.name, &binding.spec.key, cx)

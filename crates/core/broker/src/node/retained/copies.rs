@@ -13,8 +13,10 @@ use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Records};
 use crate::id::{AddressId, Index, Millis, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
+use crate::memory::{MemoryCharge, MemoryKind};
 use crate::node::Node;
 use crate::node::batch_context::BatchContext;
+use crate::node::memory::admit;
 use crate::per_shard::PerShard;
 use crate::record::Record;
 use crate::refusal::Refusal;
@@ -22,10 +24,12 @@ use crate::retained::{
     RetainedCopy, RetainedKey, RetainedKeys, RetainedScan, RetainedSet, ScanProgress,
 };
 use crate::shard_state::{EntryLookup, Fact, QueueState};
-use crate::topology::{Binding, BindingTarget, TopologyFact};
+use crate::topology::{Binding, BindingTarget, Queue, TopologyFact};
 
 /// The jobs for one queue.
-const JOBS_MAX: usize = 2048;
+const JOBS_MAX: usize = 131_072;
+/// Further jobs for a queue are charged to the account of memory, and refused if they do not fit.
+const FREE_JOBS_MAX: usize = 2048;
 /// The keys that all jobs must skip. Beyond it, the jobs of a queue that needs another one are refused.
 const SKIPPED_MAX: usize = 2_000_000;
 /// A copy waits while its queue has as many messages as would have this size, if all were like the copy.
@@ -48,6 +52,7 @@ pub(super) struct CopyJob {
     key: Arc<str>,
     label: u64,
     scan: RetainedScan,
+    _charge: Option<MemoryCharge>,
 }
 
 /// The queues with jobs.
@@ -117,19 +122,14 @@ impl Node {
     ) {
         let requester = copy.token.map(|token| (session, token));
         let names = self.planned.scope(copy.namespace);
+        let ends = names.address(&copy.source).zip(names.queue(&copy.queue));
+        let admitted =
+            ends.map(|(source, queue)| (source, queue, self.admit_job(queue, &copy.key)));
         let targets = &mut self.retained.targets;
-        let result = match names.address(&copy.source).zip(names.queue(&copy.queue)) {
+        let result = match admitted {
             None => Ok(CommandAnswer::Done),
-            Some((_, queue))
-                if targets
-                    .queues
-                    .get(&queue.id)
-                    .is_some_and(|it| it.jobs >= JOBS_MAX) =>
-            {
-                let (limit, max) = ("waiting requests for retained messages", JOBS_MAX as u64);
-                Err(Refusal::LimitReached { limit, max })
-            }
-            Some((source, queue)) => {
+            Some((_, _, Err(refusal))) => Err(refusal),
+            Some((source, queue, Ok(charge))) => {
                 targets.queues.entry(queue.id).or_default().jobs += 1;
                 targets.last_number += 1;
                 let keys = RetainedKeys::of_binding(&copy.key);
@@ -141,6 +141,7 @@ impl Node {
                     key: copy.key,
                     label: copy.label,
                     scan: RetainedScan::new(keys, None),
+                    _charge: charge,
                 }));
             }
         };
@@ -148,6 +149,23 @@ impl Node {
             Some((session, token)) => cx.answer_when_applied(session, token, result),
             None => self.count_drops(DropReason::Refused, result.is_err().into()),
         }
+    }
+
+    /// The charge for one more job. It counts as stored data, because the job outlasts its connection.
+    fn admit_job(&self, queue: &Queue, key: &str) -> Result<Option<MemoryCharge>, Refusal> {
+        let target = self.retained.targets.queues.get(&queue.id);
+        let jobs = target.map_or(0, |it| it.jobs);
+        if jobs < FREE_JOBS_MAX {
+            return Ok(None);
+        } else if jobs >= JOBS_MAX {
+            let (limit, max) = ("waiting requests for retained messages", JOBS_MAX as u64);
+            return Err(Refusal::LimitReached { limit, max });
+        }
+        let user = queue.spec.declared_by.as_deref().unwrap_or_default();
+        let holder = self.planned.memory().holder(user, queue.spec.namespace);
+        let bytes = 3 * (size_of::<CopyJob>() + key.len()) as u64;
+        admit(&holder, MemoryKind::Stored, bytes)?;
+        Ok(Some(holder.charge(MemoryKind::Stored, bytes)))
     }
 
     /// A message was published while some queues have jobs.
