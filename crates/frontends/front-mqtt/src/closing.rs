@@ -16,7 +16,7 @@ use crate::connection::{MqttConnection, MqttPhase};
 use crate::fault::MqttFault;
 use crate::shared::{MqttOrder, MqttScope};
 use crate::token::MqttToken;
-use crate::wills::{LastWill, OrphanedWill, WillWait};
+use crate::wills::{LastWill, OrphanedWill, WillAuthor, WillWait};
 
 impl MqttConnection {
     /// Only the reason "normal disconnection" discards the will (MQTT-3.14.4-3).
@@ -184,16 +184,15 @@ impl MqttConnection {
         let delay_ms = u64::from(self.terms.will_delay_s(&will.will())) * 1000;
         let stays = |queue: &_| delay_ms > 0 && scope.cx.topology.queue_by_id(*queue).is_some();
         let queue = self.durable_queue().filter(stays);
+        let login = self.rights.user().filter(|_| !self.rights.is_asked());
         let orphan = OrphanedWill {
             will,
+            key: key.into(),
             user: self.user_id(),
             permit,
-            // The decisions of a backend end with the connection, so the last ones count.
-            login: self
-                .rights
-                .user()
-                .filter(|_| !self.rights.is_asked())
-                .cloned(),
+            author: login
+                .cloned()
+                .map_or(WillAuthor::Decided, WillAuthor::Login),
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
         };
         let due = scope.cx.steady_now().plus(delay_ms);

@@ -214,6 +214,12 @@ impl MqttConnection {
                 self.awaits_rights = true;
                 break;
             }
+            if scope.shared.wills.may_precede()
+                && let MqttPacket::Publish(message) = &packet
+                && !self.publish_earlier_wills(message, scope)
+            {
+                break;
+            }
             self.take_packet(&packet, scope)?;
             if !self.has_further_slice {
                 at += size;

@@ -198,13 +198,16 @@ impl MqttLogins {
         client_id: &str,
         jms: &SharedJms,
     ) -> Rights {
-        let identity = MqttIdentity {
+        let entries = jms.state().settings.authorization.clone();
+        Rights::mqtt(user, session, self.identity(client_id), entries)
+    }
+
+    pub fn identity(&self, client_id: &str) -> MqttIdentity {
+        MqttIdentity {
             client_id: client_id.into(),
             client_key: self.key_of(client_id),
             exchange: Arc::clone(&self.exchange),
-        };
-        let entries = jms.state().settings.authorization.clone();
-        Rights::mqtt(user, session, identity, entries)
+        }
     }
 
     /// A missing virtual host gets the answer of a forbidden one, so that a user learns no names.

@@ -435,7 +435,7 @@ impl MqttConnection {
         self.send(&MqttPacket::ConnAck(answer), scope);
         let hello = self.hello.take().expect("CONNACK is not sent");
         if let Some(will) = &hello.will {
-            scope.store_will(self.session, &self.client_key(), self.user_id(), will);
+            scope.store_will(self.session, &self.client_key(), self.rights.user(), will);
         }
         self.announce_connection("connection.created", scope);
         self.will = hello.will;

@@ -6,6 +6,11 @@
 //! ```text
 //! version 1 | seconds that a new lead waits | QoS | retain | topic | properties | payload to the end
 //! ```
+//!
+//! The key of the note says how much of its user's rights a new lead can check: see [`WillAuthor`].
+//!
+//! A will that would have been published by now, but for a new lead or a full disk, precedes the next message that an
+//! MQTT client publishes to its topic. Otherwise it would overwrite the state of a device that has a new client id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,14 +22,17 @@ use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
+use broker::topology::is_outside_user;
 use broker::user_shares::UserShares;
 use broker::work::{TURN, cost};
+use declarations::mqtt_queues::session_queue;
 use formats::language::StoredLanguage;
-use gateway::access::User;
+use gateway::access::{ANONYMOUS, User, UserKind};
 use gateway::clock::SteadyTime;
-use gateway::guard::{Exception, SendPermit};
+use gateway::guard::{Exception, Rights, SendPermit};
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
+use crate::connection::MqttConnection;
 use crate::directory::MqttClientKey;
 use crate::incoming::retain_change;
 use crate::limits::WILL_BYTES_MAX;
@@ -33,11 +41,14 @@ use crate::shared::{MqttOrder, MqttScope, UPKEEP_SESSION};
 use crate::token::MqttToken;
 
 const VERSION: u8 = 1;
-/// What a waiting will needs besides its bytes and its client id.
+/// What a waiting will needs besides its bytes, its key and its client id.
 const OVERHEAD_BYTES: usize = 256;
 /// While the disk is full, a due will is tried again after this time.
 const RETRY_MS: u64 = 1000;
 const PAGE_MAX: u32 = 128;
+/// The keys of the notes of users who have their tags, or all their rights, from their login.
+const TAGS_OF_LOGIN: &str = "tags";
+const RIGHTS_OF_LOGIN: &str = "rights";
 
 /// A will in its stored form.
 pub(crate) struct LastWill(Box<[u8]>);
@@ -59,7 +70,7 @@ impl LastWill {
     }
 
     fn cost(&self, client_id: &str) -> usize {
-        self.0.len() + client_id.len() + OVERHEAD_BYTES
+        self.0.len() + self.will().topic.len() + client_id.len() + OVERHEAD_BYTES
     }
 
     /// An estimate for the account of memory.
@@ -84,11 +95,41 @@ fn decode(bytes: &[u8]) -> Option<(MqttWill<'_>, u32)> {
 /// A will whose connection has ended.
 pub(crate) struct OrphanedWill {
     pub will: LastWill,
+    /// That of its topic.
+    pub key: Arc<str>,
     pub user: Arc<str>,
     pub permit: SendPermit,
-    /// Its right is checked again when the will is due. A stored will has only the name of its user.
-    pub login: Option<User>,
+    pub author: WillAuthor,
     pub wait: WillWait,
+}
+
+/// Whose right is checked when a will is due.
+pub(crate) enum WillAuthor {
+    /// The user of a connection of this lead.
+    Login(User),
+    /// The stored user with its id, as it is then. ActiveMQ's entries apply unless its tags came with its login.
+    Stored { has_own_tags: bool },
+    /// The decisions of a backend end with the login, so the last ones count.
+    Decided,
+}
+
+impl WillAuthor {
+    fn note_key(user: Option<&User>) -> &'static str {
+        match user {
+            Some(it) if !it.has_stored_rights() => RIGHTS_OF_LOGIN,
+            Some(it) if it.backend().is_some() || it.kind == UserKind::Anonymous => TAGS_OF_LOGIN,
+            Some(_) | None => "",
+        }
+    }
+
+    /// Earlier releases have left the key empty for all users.
+    fn of_note(key: &str, user: &str) -> WillAuthor {
+        if key == RIGHTS_OF_LOGIN || is_outside_user(user) {
+            return WillAuthor::Decided;
+        }
+        let has_own_tags = key != TAGS_OF_LOGIN && user != ANONYMOUS;
+        WillAuthor::Stored { has_own_tags }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,7 +137,7 @@ pub(crate) enum WillWait {
     /// For its delay, or for the end of the session with this queue.
     Delay(QueueId),
     /// For its client. The last lead has ended, and the client may be well.
-    Return,
+    Return { delay_end: SteadyTime },
     /// It is due, and waits only while the disk is full.
     Space,
 }
@@ -114,6 +155,8 @@ pub(crate) struct WaitingWills {
     by_client: BTreeMap<MqttClientKey, (SteadyTime, OrphanedWill)>,
     by_time: BTreeSet<(SteadyTime, MqttClientKey)>,
     by_queue: IdMap<QueueId, MqttClientKey>,
+    /// The keys and client ids of the wills that precede a message on their topic.
+    by_topic: BTreeSet<(NamespaceId, Arc<str>, Arc<str>)>,
     pub shares: UserShares,
     /// The namespaces whose stored wills are being read; `None` before that has begun.
     unread: Option<usize>,
@@ -124,6 +167,12 @@ pub(crate) struct WaitingWills {
 impl WaitingWills {
     pub fn count(&self) -> usize {
         self.by_client.len()
+    }
+
+    /// Whether a PUBLISH must ask [`MqttConnection::publish_earlier_wills`].
+    #[inline]
+    pub fn may_precede(&self) -> bool {
+        !self.by_topic.is_empty()
     }
 
     pub fn next_due(&self) -> Option<SteadyTime> {
@@ -149,6 +198,8 @@ impl WaitingWills {
         self.shares.take(&orphan.user, orphan.will.cost(&client.1));
         if let WillWait::Delay(queue) = orphan.wait {
             self.by_queue.insert(queue, client.clone());
+        } else {
+            (self.by_topic).insert((client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
         }
         self.by_time.insert((due, client.clone()));
         self.by_client.insert(client, (due, orphan));
@@ -160,9 +211,53 @@ impl WaitingWills {
         if let WillWait::Delay(queue) = orphan.wait {
             self.by_queue.remove(&queue);
         }
+        (self.by_topic).remove(&(client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
         self.shares
             .release(&orphan.user, orphan.will.cost(&client.1));
         Some(orphan)
+    }
+}
+
+impl MqttConnection {
+    /// Publishes the wills that must precede a message. Returns `false` if the turn is over, and the message must wait.
+    #[cold]
+    pub fn publish_earlier_wills(
+        &self,
+        message: &MqttPublish<'_>,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> bool {
+        let Some(topic) = self.incoming.topic_of(message) else {
+            return true;
+        };
+        let key = Arc::<str>::from(scope.shared.mapping.key(topic, &mut scope.shared.key));
+        let first = (self.namespace, Arc::clone(&key), Arc::<str>::default());
+        while let Some(entry) = scope
+            .shared
+            .wills
+            .by_topic
+            .range(first.clone()..)
+            .next()
+            .cloned()
+            && entry.0 == self.namespace
+            && entry.1 == key
+            && self.rights.permit_mqtt_publish(&key, scope.cx).is_ok()
+        {
+            let (wills, now) = (&mut scope.shared.wills, scope.cx.steady_now());
+            wills.by_topic.remove(&entry);
+            let client = (entry.0, entry.2);
+            // Within its delay, the will would follow the message without a new lead, too.
+            let wait = wills.by_client[&client].1.wait;
+            if !matches!(wait, WillWait::Return { delay_end } if now < delay_end)
+                && let Some(orphan) = wills.remove(&client)
+            {
+                scope.publish_will(self.session, &client, orphan);
+            }
+            scope.cx.topology.work().charge(cost::CHANGE);
+            if scope.cx.is_turn_over() {
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -172,10 +267,11 @@ impl MqttScope<'_, '_> {
         &mut self,
         session: SessionId,
         (namespace, client_id): &MqttClientKey,
-        user: Arc<str>,
+        user: Option<&User>,
         will: &LastWill,
     ) {
-        let mut envelope = Envelope::new(StoredLanguage::Note.id(), "", "", self.cx.now);
+        let key = WillAuthor::note_key(user);
+        let mut envelope = Envelope::new(StoredLanguage::Note.id(), "", key, self.cx.now);
         envelope.namespace = *namespace;
         let publish = PublishCommand {
             token: Some(MqttToken::Will.into()),
@@ -187,7 +283,7 @@ impl MqttScope<'_, '_> {
         };
         let extras = Exception::Wills.permit_extras(PublishExtras {
             will: Some(WillChange::Store(Arc::clone(client_id))),
-            user,
+            user: user.map(|it| Arc::clone(it.id())).unwrap_or_default(),
             ..PublishExtras::default()
         });
         let permit = Exception::Wills.permit_send();
@@ -236,15 +332,13 @@ impl MqttScope<'_, '_> {
         let Some(exchange) = names.address(&self.shared.exchange) else {
             return self.discard_will(session, client);
         };
-        let (shared, will) = (&mut *self.shared, orphan.will.will());
-        if let Some(user) = orphan.login {
-            let rights = shared.logins.rights(user, session, &client.1, &shared.jms);
-            let key = shared.mapping.key(will.topic, &mut shared.key);
-            self.cx.names = names;
-            if rights.permit_mqtt_publish(key, self.cx).is_err() {
-                return self.discard_will(session, client);
-            }
+        self.cx.names = names;
+        if let Some(rights) = self.rights_of(&orphan, session, &client.1)
+            && rights.permit_mqtt_publish(&orphan.key, self.cx).is_err()
+        {
+            return self.discard_will(session, client);
         }
+        let (shared, will) = (&mut *self.shared, orphan.will.will());
         let publish = MqttPublish {
             retain: will.retain && shared.settings.mqtt.retain_available,
             ..will.as_publish()
@@ -257,7 +351,7 @@ impl MqttScope<'_, '_> {
         };
         let message = PermittedPublish {
             publish: &publish,
-            key: shared.mapping.key(will.topic, &mut shared.key),
+            key: &orphan.key,
             mapping: shared.mapping,
             client_id: &client.1,
             permit: orphan.permit,
@@ -266,6 +360,32 @@ impl MqttScope<'_, '_> {
         };
         shared.router.publish(session, exchange, message, self.cx);
         shared.counters.published_wills += 1;
+    }
+
+    /// `None` if they cannot be checked again.
+    fn rights_of(
+        &self,
+        orphan: &OrphanedWill,
+        session: SessionId,
+        client_id: &str,
+    ) -> Option<Rights> {
+        let (user, has_entries) = match &orphan.author {
+            WillAuthor::Login(user) => (user.clone(), true),
+            WillAuthor::Stored { has_own_tags } => match self.cx.topology.user(&orphan.user) {
+                Some(spec) => (User::stored(spec), *has_own_tags),
+                None if *orphan.user == *ANONYMOUS => (User::anonymous(Vec::new()), false),
+                None => (User::with_id(Arc::clone(&orphan.user)), *has_own_tags),
+            },
+            WillAuthor::Decided => return None,
+        };
+        let entries = self.shared.jms.state().settings.authorization.clone();
+        let identity = self.shared.logins.identity(client_id);
+        Some(Rights::mqtt(
+            user,
+            session,
+            identity,
+            entries.filter(|_| has_entries),
+        ))
     }
 
     pub fn publish_due_wills(&mut self) {
@@ -307,7 +427,7 @@ impl MqttScope<'_, '_> {
         };
         let has_delay = orphan.will.will().properties.will_delay() > Some(0);
         let is_due = match orphan.wait {
-            WillWait::Return => has_delay && earlier == EarlierSession::Discarded,
+            WillWait::Return { .. } => has_delay && earlier == EarlierSession::Discarded,
             WillWait::Delay(_) => earlier != EarlierSession::Resumed,
             WillWait::Space => true,
         };
@@ -351,8 +471,9 @@ impl MqttScope<'_, '_> {
         if let Ok(CommandAnswer::Retained(page)) = result {
             for item in page.messages {
                 let record = self.cx.record(item.message);
-                let native = record.map_or(&[][..], |record| record.native);
-                self.restore_will((namespace, item.key), item.user, native);
+                let (key, native) = record.map_or(("", &[][..]), |it| (it.envelope.key, it.native));
+                let author = WillAuthor::of_note(key, &item.user);
+                self.restore_will((namespace, item.key), (item.user, author), native);
             }
             if page.next.is_some() {
                 self.read_page(namespace, page.next);
@@ -367,16 +488,31 @@ impl MqttScope<'_, '_> {
         }
     }
 
-    fn restore_will(&mut self, client: MqttClientKey, user: Arc<str>, native: &[u8]) {
-        let Some((_, return_s)) = decode(native) else {
+    fn restore_will(
+        &mut self,
+        client: MqttClientKey,
+        (user, author): (Arc<str>, WillAuthor),
+        native: &[u8],
+    ) {
+        let Some((will, return_s)) = decode(native) else {
             return self.discard_will(UPKEEP_SESSION, &client);
         };
+        // A delay ends with its session.
+        let names = self.cx.topology.scope(client.0);
+        let has_session = |_: &u32| names.queue(&session_queue(&client.1)).is_some();
+        let delay_s = will
+            .properties
+            .will_delay()
+            .filter(has_session)
+            .unwrap_or(0);
+        let delay_end = self.cx.steady_now().plus(u64::from(delay_s) * 1000);
         let orphan = OrphanedWill {
             will: LastWill(native.into()),
+            key: self.shared.mapping.binding_key(will.topic).into(),
             user,
             permit: Exception::Wills.permit_send(),
-            login: None,
-            wait: WillWait::Return,
+            author,
+            wait: WillWait::Return { delay_end },
         };
         let due = self.cx.steady_now().plus(u64::from(return_s) * 1000);
         self.shared.wills.insert(client, due, orphan);

@@ -323,3 +323,22 @@ fn only_a_user_who_may_configure_a_session_ends_it_or_takes_it_from_another() {
         assert_eq!(counts(node, "a"), Some((0, 0)));
     }
 }
+
+#[test]
+fn a_will_of_the_last_lead_needs_its_right_when_it_is_due() {
+    let node = &mut harness();
+    grant(node, "guest", ".*");
+    grant(node, "account", ".*");
+    for (user, topic) in [("guest", "old"), ("guest", "new"), ("account", "any")] {
+        MqttPeer::open(node, by(user, with_will(topic, clean(topic))));
+    }
+    grant(node, "account", "");
+    crate::restart(node);
+    grant_topics(node, "^new");
+    let mut reader = MqttPeer::subscriber(node, clean("reader"), "#", 0);
+    // A refused message lets no will go first.
+    MqttPeer::open(node, by("account", clean("p"))).publish(node, "new", "x", 1);
+    assert_eq!(reader.read(node), "");
+    node.advance_time(30_000);
+    assert_eq!(reader.read(node), "publish new=gone");
+}

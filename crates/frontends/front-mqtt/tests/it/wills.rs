@@ -193,3 +193,23 @@ fn a_will_outlasts_a_full_disk() {
     node.advance_time(1_000);
     assert_eq!(reader.read(node), WILL);
 }
+
+#[test]
+fn a_will_of_the_last_lead_precedes_a_newer_message_on_its_topic() {
+    let node = &mut harness();
+    // More than one turn publishes.
+    for number in 0..100 {
+        MqttPeer::open(node, with_will(clean(&number.to_string()), &[]));
+    }
+    MqttPeer::open(node, delayed(lasting("delayed"), 10));
+    restart(node);
+    let (mut reader, mut device) = (watcher(node), MqttPeer::open(node, clean("new id")));
+    device.publish(node, "other", "x", 0);
+    assert_eq!(reader.read(node), "");
+    device.publish(node, "will", "online", 0);
+    let wills = format!("{WILL}; ").repeat(100);
+    assert_eq!(reader.read(node), wills + "publish will=online");
+    MqttPeer::connect(node, lasting("delayed"));
+    node.advance_time(60_000);
+    assert_eq!([reader.read(node), node.holders("waiting-wills")], ["", ""]);
+}

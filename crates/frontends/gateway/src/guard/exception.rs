@@ -41,7 +41,8 @@ pub enum Exception {
     /// The right for that was checked when their expiry was set. It also applies the settings to stored sessions, and
     /// removes the bookmarks that it has set for the copying of retained messages. It names only its own queues.
     SessionUpkeep,
-    /// A will outlasts its connection. The right to send it was checked when it was stored.
+    /// A will outlasts its connection. The right to send it was checked when it was stored, and the front end checks it
+    /// again when the will is due.
     Wills,
 }
 
