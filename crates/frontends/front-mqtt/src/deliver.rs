@@ -1,9 +1,17 @@
 //! Decides whether and how a client gets a message of one of its queues.
 //!
 //! A delivery does not say which bindings have matched, so its key is matched against the filters of the session again.
+//!
+//! A message gets one PUBLISH for each subscription identifier among its matches, as in Mosquitto: Node-RED discards
+//! one with several. The last of them has the highest QoS, and only its acknowledgement settles the message. By then
+//! the client has read the others.
+
+use std::collections::BTreeMap;
 
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::event::Delivery;
+use broker::limits_met::Limit;
+use broker::work::cost;
 use declarations::mqtt_queues::begins_with_wildcard;
 use formats::mqtt::delivery::{MqttDelivery, MqttDeliveryHead};
 use formats::mqtt::topics;
@@ -12,6 +20,8 @@ use mqtt::{MqttSubscriptionOptions, Qos};
 use crate::connection::MqttConnection;
 use crate::declined::DeclinedMessage;
 use crate::feeds::ShareTerms;
+use crate::limits::COPIES_MAX;
+use crate::outgoing::{PublishTerms, ReservedId};
 use crate::shared::{MqttOrder, MqttScope};
 use crate::subscriptions::MqttSubscription;
 
@@ -47,6 +57,25 @@ impl RetainedLabel {
 struct DeliveryGrant {
     qos: Qos,
     retain: bool,
+}
+
+impl DeliveryGrant {
+    #[inline]
+    fn of(subscription: &MqttSubscription, message: &MqttDelivery<'_>) -> DeliveryGrant {
+        let options = subscription.stored.options;
+        DeliveryGrant {
+            qos: options.qos,
+            retain: message.retain && options.retain_as_published,
+        }
+    }
+
+    #[inline]
+    fn with(self, other: Option<DeliveryGrant>) -> DeliveryGrant {
+        other.map_or(self, |it| DeliveryGrant {
+            qos: self.qos.max(it.qos),
+            retain: self.retain || it.retain,
+        })
+    }
 }
 
 impl MqttConnection {
@@ -99,6 +128,7 @@ impl MqttConnection {
             Some(share) => grant_of_share(share, key, &message, &mut ids),
             None => self.grant(key, label, &message, &mut ids, scope),
         };
+        let further = (ids.len() > 1).then(|| self.further_copies(key, &message, &mut ids, scope));
         let reserved = is_own_queue
             .then(|| self.outgoing.take_reserved(queue, position))
             .flatten();
@@ -146,7 +176,14 @@ impl MqttConnection {
                 counters.deliveries.acknowledged += settled;
                 counters.methods.settled += settled;
             }
-            let terms = (head.qos, reserved.map(|reserved| reserved.id));
+            if let Some(copies) = further {
+                self.send_copies(copies, (delivery, &message), (head, reserved), scope);
+            }
+            let terms = PublishTerms {
+                qos: head.qos,
+                reserved: reserved.map(|reserved| reserved.id),
+                settles: true,
+            };
             let write =
                 |id, out: &mut Vec<u8>| message.write_head(&MqttDeliveryHead { id, ..head }, out);
             self.send_publish(delivery, terms, (write, message.payload()), scope);
@@ -173,27 +210,10 @@ impl MqttConnection {
         if is_reserved && topics::is_reserved(key, '.') {
             return None;
         }
-        let checks_rights = self.rights.filters_deliveries(scope.cx);
-        let (mut grant, mut is_matched) = (None::<DeliveryGrant>, false);
-        self.filters.visit_matches(key, &mut |subscription| {
-            let (options, own_key) = (
-                subscription.stored.options,
-                std::iter::once(&*subscription.key),
-            );
-            is_matched = true;
-            let is_excluded = !subscription.is_permitted
-                || is_local && options.no_local
-                || is_reserved
-                    && (begins_with_wildcard(&subscription.key) || subscription.is_shared())
-                || checks_rights && !self.rights.may_receive_mqtt(own_key, key, scope.cx);
-            if !is_excluded {
-                let retain = message.retain && options.retain_as_published;
-                grant = Some(DeliveryGrant {
-                    qos: grant.map_or(options.qos, |it| it.qos.max(options.qos)),
-                    retain: retain || grant.is_some_and(|it| it.retain),
-                });
-                ids.extend(subscription.stored.id);
-            }
+        let mut grant = None;
+        let is_matched = self.visit_granting(key, message, scope, |subscription| {
+            grant = Some(DeliveryGrant::of(subscription, message).with(grant));
+            ids.extend(subscription.stored.id);
         });
         if let Some(label) = label.map(RetainedLabel::decode) {
             ids.clear();
@@ -211,6 +231,102 @@ impl MqttConnection {
             return Some(DeliveryGrant { qos, retain });
         }
         grant
+    }
+
+    /// Visits the subscriptions that get a message. Returns whether any matches its key, also one that excludes it.
+    #[inline]
+    fn visit_granting(
+        &self,
+        key: &str,
+        message: &MqttDelivery<'_>,
+        scope: &MqttScope<'_, '_>,
+        mut visit: impl FnMut(&MqttSubscription),
+    ) -> bool {
+        let (is_reserved, mut is_matched) = (key.starts_with('$'), false);
+        let checks_rights = self.rights.filters_deliveries(scope.cx);
+        self.filters.visit_matches(key, &mut |subscription| {
+            let own_key = std::iter::once(&*subscription.key);
+            is_matched = true;
+            let is_excluded = !subscription.is_permitted
+                || subscription.stored.options.no_local
+                    && message.client_id == Some(&*self.client_id)
+                || is_reserved
+                    && (begins_with_wildcard(&subscription.key) || subscription.is_shared())
+                || checks_rights && !self.rights.may_receive_mqtt(own_key, key, scope.cx);
+            if !is_excluded {
+                visit(subscription);
+            }
+        });
+        is_matched
+    }
+
+    /// The subscription identifiers that get a PUBLISH of their own. `ids` keeps those of the last PUBLISH.
+    #[cold]
+    fn further_copies(
+        &self,
+        key: &str,
+        message: &MqttDelivery<'_>,
+        ids: &mut Vec<u32>,
+        scope: &MqttScope<'_, '_>,
+    ) -> Vec<(u32, DeliveryGrant)> {
+        let mut by_id = BTreeMap::<u32, DeliveryGrant>::new();
+        self.visit_granting(key, message, scope, |subscription| {
+            if let Some(id) = subscription.stored.id {
+                let known = by_id.get(&id).copied();
+                by_id.insert(id, DeliveryGrant::of(subscription, message).with(known));
+            }
+        });
+        let mut copies = Vec::from_iter(by_id);
+        copies.sort_by_key(|(_, grant)| grant.qos);
+        if copies.len() > COPIES_MAX {
+            let limit = Limit::fixed("copies of a message for overlapping MQTT filters");
+            scope.cx.topology.limit_met(self.session, limit);
+        }
+        let last = copies.len().min(COPIES_MAX).saturating_sub(1);
+        ids.clear();
+        ids.extend(copies.drain(last..).map(|(id, _)| id));
+        copies
+    }
+
+    /// `last` is the head of the PUBLISH that follows them, which may have a reserved identifier.
+    #[cold]
+    fn send_copies(
+        &mut self,
+        copies: Vec<(u32, DeliveryGrant)>,
+        (delivery, message): (&Delivery, &MqttDelivery<'_>),
+        (last, reserved): (MqttDeliveryHead<'_>, Option<ReservedId>),
+        scope: &mut MqttScope<'_, '_>,
+    ) {
+        // The bookmarks of a durable session have one identifier of QoS 2 for each message.
+        let qos_max = (self.durable_queue()).map_or(last.qos, |_| last.qos.min(Qos::AtLeastOnce));
+        for (subscription_id, grant) in copies {
+            let (qos, ids) = (grant.qos.min(qos_max), [subscription_id]);
+            let head = MqttDeliveryHead {
+                qos,
+                retain: grant.retain,
+                dup: qos == Qos::AtLeastOnce && last.dup,
+                subscription_ids: &ids,
+                ..last
+            };
+            let bytes = message.size(&head);
+            scope
+                .cx
+                .topology
+                .work()
+                .charge(cost::DELIVERY + cost::bytes(bytes));
+            if bytes > self.terms.packet_bytes_max as usize {
+                (scope.cx.topology).limit_met(self.session, crate::fault::CLIENT_PACKET_BYTES);
+                continue;
+            }
+            let terms = PublishTerms {
+                qos,
+                reserved: (qos > Qos::AtMostOnce).then(|| self.outgoing.new_id_beside(reserved)),
+                settles: false,
+            };
+            let write =
+                |id, out: &mut Vec<u8>| message.write_head(&MqttDeliveryHead { id, ..head }, out);
+            self.send_publish(delivery, terms, (write, message.payload()), scope);
+        }
     }
 
     fn may_receive_unmatched(&self, key: &str, scope: &MqttScope<'_, '_>) -> bool {

@@ -13,6 +13,9 @@ pub(crate) const FILTER_SLICE: usize = 512;
 pub(crate) const ANSWERS_MAX: usize = 16_384;
 /// Unacknowledged deliveries. Twice as many, and one for each shared subscription, need a packet identifier.
 pub(crate) const WINDOW_MAX: u16 = 16_384;
+/// The packets of one message for different subscription identifiers. The last has all further identifiers. Each may
+/// need a packet identifier, for twice the largest `mqtt.receive_maximum` of messages.
+pub(crate) const COPIES_MAX: usize = 16;
 /// Shared subscriptions of a session. Each has a consumer, whose credit is renewed in every batch.
 pub(crate) const SHARES_MAX: usize = 4096;
 /// A connection holds this many shared messages that it may not read, and passes on as many in [`PACE_CHECK_MS`].

@@ -65,8 +65,20 @@ struct MqttInFlight {
     id: u16,
     stage: DeliveryStage,
     is_sent: bool,
+    /// See [`PublishTerms::settles`].
+    settles: bool,
     queue: QueueId,
     position: Position,
+}
+
+/// How a PUBLISH is sent.
+#[derive(Clone, Copy)]
+pub(crate) struct PublishTerms {
+    pub qos: Qos,
+    /// Its identifier, if it has one already, such as that from an earlier connection.
+    pub reserved: Option<u16>,
+    /// Otherwise a later PUBLISH of the same message does, and the next connection repeats both.
+    pub settles: bool,
 }
 
 /// What a delivery waits for.
@@ -112,8 +124,9 @@ impl MqttOutgoing {
     }
 
     pub fn unsettled_in(&self, queue: QueueId) -> u32 {
-        let is_unsettled =
-            |it: &&MqttInFlight| it.queue == queue && it.stage != DeliveryStage::PubComp;
+        let is_unsettled = |it: &&MqttInFlight| {
+            it.queue == queue && it.settles && it.stage != DeliveryStage::PubComp
+        };
         self.in_flight.iter().filter(is_unsettled).count() as u32
     }
 
@@ -166,6 +179,15 @@ impl MqttOutgoing {
         }
     }
 
+    /// Also skips an identifier that is [taken](MqttOutgoing::take_reserved), and not in flight yet.
+    pub fn new_id_beside(&mut self, taken: Option<ReservedId>) -> u16 {
+        let count = self.reserved.len();
+        self.reserved.extend(taken);
+        let id = self.new_id();
+        self.reserved.truncate(count);
+        id
+    }
+
     /// The delivery that an acknowledgement is for. One that precedes its packet is for an earlier connection.
     fn find(&self, id: u16) -> Option<(usize, DeliveryStage)> {
         let index = self.in_flight.iter().position(|it| it.id == id)?;
@@ -188,6 +210,7 @@ impl MqttOutgoing {
             id: reserved.id,
             stage,
             is_sent: true,
+            settles: true,
             queue,
             position: reserved.position,
         });
@@ -256,7 +279,11 @@ impl MqttConnection {
     pub fn send_publish(
         &mut self,
         delivery: &Delivery,
-        (qos, reserved): (Qos, Option<u16>),
+        PublishTerms {
+            qos,
+            reserved,
+            settles,
+        }: PublishTerms,
         (write_head, payload): (impl FnOnce(u16, &mut Vec<u8>), &[u8]),
         scope: &mut MqttScope<'_, '_>,
     ) {
@@ -276,6 +303,7 @@ impl MqttConnection {
                     Qos::AtMostOnce | Qos::AtLeastOnce => DeliveryStage::PubAck,
                 },
                 is_sent,
+                settles,
                 queue: delivery.queue,
                 position: delivery.position,
             });
@@ -357,8 +385,14 @@ impl MqttConnection {
     /// A message that the client refuses is not sent again. A policy can make it a dead letter.
     fn conclude(&mut self, index: usize, reason: MqttReason, scope: &mut MqttScope<'_, '_>) {
         let MqttInFlight {
-            queue, position, ..
+            queue,
+            position,
+            settles,
+            ..
         } = self.outgoing.remove(index);
+        if !settles {
+            return self.send_backlog(scope);
+        }
         if reason.is_error() {
             let (fallback, cause) = (None, Some(reason.to_string().into()));
             let outcome = DeliveryOutcome::Reject { fallback, cause };
@@ -396,6 +430,9 @@ impl MqttConnection {
                 (self.outgoing.marks).extend(is_durable.then_some(MqttMark::Removed(SENT, id)));
                 self.conclude(index, ack.reason, scope);
                 return Ok(());
+            }
+            Some((index, DeliveryStage::PubRec)) if !self.outgoing.in_flight[index].settles => {
+                self.outgoing.in_flight[index].stage = DeliveryStage::PubComp;
             }
             Some((index, DeliveryStage::PubRec)) => {
                 let MqttInFlight {
@@ -510,7 +547,7 @@ impl MqttConnection {
         let outgoing = std::mem::take(&mut self.outgoing);
         let mut parked = Vec::from(outgoing.reserved);
         parked.retain(|it| it.qos == Qos::AtLeastOnce);
-        for one in outgoing.in_flight {
+        for one in outgoing.in_flight.into_iter().filter(|it| it.settles) {
             if !one.is_sent {
                 let (positions, outcome) = (
                     Positions::One(one.position),

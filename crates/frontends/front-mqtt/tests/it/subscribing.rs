@@ -1,9 +1,9 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and which messages a filter gets.
 
 use front_mqtt::MqttSettings;
-use mqtt::{MqttConnect, MqttProperty, MqttVersion};
+use mqtt::{MqttConnect, MqttPacket, MqttProperty, MqttVersion};
 use settings::MqttConfig;
-use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message};
 
 use crate::{counts, restart};
 
@@ -44,7 +44,7 @@ fn in_rabbitmqs_dialect_a_dot_separates_levels() {
 }
 
 #[test]
-fn overlapping_filters_give_one_copy_with_the_highest_qos_and_all_identifiers() {
+fn overlapping_filters_give_one_copy_for_each_identifier() {
     let node = &mut harness();
     let mut peer = MqttPeer::open(node, lasting("a"));
     let id = |number| [MqttProperty::SubscriptionId(number)];
@@ -64,14 +64,69 @@ fn overlapping_filters_give_one_copy_with_the_highest_qos_and_all_identifiers() 
     sender.publish(node, "a/b", "x", 2);
     assert_eq!(
         peer.read(node),
-        "publish b=x q1 #1; publish a=x; publish a/b=x q1 #2"
+        "publish b=x q1 #1; publish a=x; publish a/b=x; publish a/b=x q1 #2"
     );
     assert_eq!(
-        peer.properties[1..],
-        [
-            "[SubscriptionId(7)]",
-            "[SubscriptionId(7), SubscriptionId(268435455)]"
-        ]
+        peer.properties[2..],
+        ["[SubscriptionId(7)]", "[SubscriptionId(268435455)]"]
+    );
+    // A filter without an identifier, or with a known one, adds only its QoS.
+    peer.subscribe(node, "#", 2);
+    peer.subscribe_all(node, &[("+", 0)], &id(7));
+    sender.send(node, MqttPacket::Publish(message("a", "y", 2, 2)));
+    assert_eq!(peer.read(node), "publish a=y q2 #3");
+}
+
+/// Node-RED gives each filter an identifier, and asks for QoS 2.
+#[test]
+fn only_the_last_copy_of_a_message_settles_it() {
+    let node = &mut harness();
+    let mut peers = [clean("a"), lasting("b")].map(|connect| MqttPeer::open(node, connect));
+    for peer in &mut peers {
+        for (id, filter) in [(1, "a/#"), (2, "a/+")] {
+            peer.subscribe_all(node, &[(filter, 2)], &[MqttProperty::SubscriptionId(id)]);
+        }
+    }
+    MqttPeer::open(node, clean("p")).publish(node, "a/b", "x", 2);
+    let [volatile, durable] = &mut peers;
+    assert_eq!(
+        volatile.read(node),
+        "publish a/b=x q2 #1; publish a/b=x q2 #2"
+    );
+    for (id, unsettled) in [(1, 1), (2, 0)] {
+        assert_eq!(volatile.pubrec(node, id), format!("pubrel #{id}"));
+        assert_eq!(volatile.pubcomp(node, id), "");
+        assert_eq!(counts(node, "a"), Some((0, unsettled)));
+    }
+    assert_eq!(
+        durable.read(node),
+        "publish a/b=x q1 #1; publish a/b=x q2 #2"
+    );
+    durable.puback(node, 1);
+    let (mut durable, answer) = MqttPeer::connect(node, lasting("b"));
+    assert_eq!(
+        answer,
+        "connack present; publish a/b=x q1 #1 dup; publish a/b=x q2 #2 dup"
+    );
+    assert_eq!(
+        durable.publish(node, "a", "y", 1),
+        "puback #1; publish a=y q1 #3"
+    );
+}
+
+#[test]
+fn the_sixteenth_copy_has_all_further_identifiers() {
+    let node = &mut harness();
+    let mut peer = MqttPeer::open(node, clean("a"));
+    for id in 1..=17_u32 {
+        let levels = [0, 1, 2, 3, 4].map(|bit| ["a", "+"][((id as usize) >> bit) & 1]);
+        let (filter, id) = (levels.join("/"), MqttProperty::SubscriptionId(id));
+        peer.subscribe_all(node, &[(&filter, 0)], &[id]);
+    }
+    peer.publish(node, "a/a/a/a/a", "x", 0);
+    assert_eq!(
+        peer.properties[15..],
+        ["[SubscriptionId(16), SubscriptionId(17)]"]
     );
 }
 
