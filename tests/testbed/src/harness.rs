@@ -112,6 +112,11 @@ impl GatewayHarness {
         self.event_loop.access.permits_everything = true;
     }
 
+    /// Lets a further user log in, with its name as its password.
+    pub fn admit_user(&mut self, name: &str) {
+        self.event_loop.access.further_users.push(name.to_owned());
+    }
+
     pub fn admit_all(&mut self) {
         self.event_loop.access.admits_all = true;
     }

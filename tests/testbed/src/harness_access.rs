@@ -21,6 +21,8 @@ pub struct HarnessAccess {
     /// Clients of other machines need no credentials either.
     pub admits_all: bool,
     pub permits_everything: bool,
+    /// They log in like `guest`.
+    pub further_users: Vec<String>,
     /// Logins that wait for their answer; `None` if they are answered at once.
     pub held_logins: RefCell<Option<Vec<HeldLogin>>>,
     pub backend: Option<HarnessBackend>,
@@ -59,7 +61,10 @@ impl Access for &HarnessAccess {
     }
 
     fn authenticate(&self, peer: &Peer, credentials: Credentials<'_>) -> Result<User, Denied> {
-        let is_known = |name| ["guest", "admin", "account"].contains(&name);
+        let is_known = |name: &str| {
+            ["guest", "admin", "account"].contains(&name)
+                || self.further_users.iter().any(|it| it == name)
+        };
         let proven = match credentials {
             Credentials::Missing | Credentials::Unreadable => None,
             Credentials::Password { name, password } => {

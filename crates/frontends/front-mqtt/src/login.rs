@@ -205,7 +205,7 @@ impl MqttLogins {
     pub fn identity(&self, client_id: &str) -> MqttIdentity {
         MqttIdentity {
             client_id: client_id.into(),
-            client_key: self.key_of(client_id),
+            mapping: self.settings.mapping(),
             exchange: Arc::clone(&self.exchange),
         }
     }
@@ -239,19 +239,6 @@ impl MqttLogins {
                 Err((QuotaExceeded, "the user has too many connections"))
             }
         }
-    }
-
-    /// RabbitMQ compares keys with the id as it is. After a swap, that would not find an id with a dot.
-    fn key_of(&self, client_id: &str) -> Box<str> {
-        let swapped = |character| match character {
-            _ if self.settings.mqtt.dots_separate => character,
-            '/' => '.',
-            '.' => '/',
-            '+' => '*',
-            '*' => '+',
-            other => other,
-        };
-        client_id.chars().map(swapped).collect()
     }
 }
 

@@ -1,5 +1,6 @@
 //! What an operator can set. The configuration has checked all values.
 
+use formats::mqtt::topics::TopicMapping;
 use gateway::Interceptors;
 use settings::{AmqpConfig, MqttConfig};
 
@@ -32,6 +33,10 @@ impl MqttSettings {
     /// The virtual host of a client that neither its user name nor a parameter places elsewhere.
     pub(crate) fn default_vhost(&self) -> &str {
         self.mqtt.vhost.as_deref().unwrap_or(&self.jms_vhost)
+    }
+
+    pub(crate) fn mapping(&self) -> TopicMapping {
+        TopicMapping::of(self.mqtt.dots_separate, self.mqtt.sparkplug)
     }
 
     /// The largest packet after the login.

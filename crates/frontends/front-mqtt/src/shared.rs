@@ -69,7 +69,7 @@ pub(crate) enum MqttOrder {
 
 impl MqttShared {
     pub fn new(settings: MqttSettings, jms: SharedJms) -> MqttShared {
-        let mapping = TopicMapping::of(settings.mqtt.dots_separate, settings.mqtt.sparkplug);
+        let mapping = settings.mapping();
         MqttShared {
             exchange: settings.mqtt.exchange.as_str().into(),
             mapping,

@@ -45,6 +45,16 @@ impl Pattern {
         Pattern(text.into())
     }
 
+    /// The text with a replacement character for each word that would be a wildcard.
+    pub fn without_wildcards(text: &str) -> String {
+        let words = text.split(Pattern::SEPARATOR);
+        let words = words.map(|word| match PatternPart::of(word) {
+            PatternPart::Word(word) => word,
+            PatternPart::One | PatternPart::Many => "\u{fffd}",
+        });
+        Vec::from_iter(words).join(".")
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -14,6 +14,7 @@ use patterns::{NamePattern, with_literal};
 
 use super::access_rule::{ACCESS_RULES_MAX, AccessRule};
 use super::options::UnknownOption;
+use super::pattern::Pattern;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
 use super::spec::TopologyFact;
 use super::user::UserSpec;
@@ -164,34 +165,48 @@ pub struct TopicPermission {
 }
 
 impl TopicPermission {
+    pub const USER_VARIABLE: &'static str = "{username}";
+    pub const NAMESPACE_VARIABLE: &'static str = "{namespace}";
+
     pub(super) fn new(
         spec: TopicPermissionSpec,
         namespace: &str,
         exhaustions: Exhaustions,
     ) -> TopicPermission {
-        let pattern = |text: &str| {
-            let expanded = with_literal(text, "{username}", &spec.user);
-            LazyPattern::new(with_literal(&expanded, "{namespace}", namespace).into())
-        };
+        let user = Arc::clone(&spec.user);
+        let variables = [
+            (Self::USER_VARIABLE, &*user),
+            (Self::NAMESPACE_VARIABLE, namespace),
+        ];
+        TopicPermission::expanded(spec, &variables, exhaustions)
+    }
+
+    /// A value stays text: it is no part of the regular expression, and no wildcard in a binding key.
+    fn expanded(
+        spec: TopicPermissionSpec,
+        variables: &[(&str, &str)],
+        exhaustions: Exhaustions,
+    ) -> TopicPermission {
+        let (mut write, mut read) = (spec.write.to_string(), spec.read.to_string());
+        for (variable, value) in variables {
+            write = with_literal(&write, variable, value);
+            read = with_literal(&read, variable, &Pattern::without_wildcards(value));
+        }
         TopicPermission {
-            write: pattern(&spec.write),
-            read: pattern(&spec.read),
+            write: LazyPattern::new(write.into()),
+            read: LazyPattern::new(read.into()),
             exhaustions,
             spec,
         }
     }
 
-    /// The same permission with a text in place of a variable. `None` if it lacks the variable.
-    pub fn with_variable(&self, variable: &str, text: &str) -> Option<TopicPermission> {
-        let expanded =
-            |it: &LazyPattern| LazyPattern::new(with_literal(&it.text, variable, text).into());
-        let has_it = self.write.text.contains(variable) || self.read.text.contains(variable);
-        has_it.then(|| TopicPermission {
-            spec: self.spec.clone(),
-            write: expanded(&self.write),
-            read: expanded(&self.read),
-            exhaustions: self.exhaustions.clone(),
-        })
+    pub fn has_variable(&self, variable: &str) -> bool {
+        self.spec.write.contains(variable) || self.spec.read.contains(variable)
+    }
+
+    /// The same permission with these values of all its variables.
+    pub fn with_variables(&self, variables: &[(&str, &str)]) -> TopicPermission {
+        TopicPermission::expanded(self.spec.clone(), variables, self.exhaustions.clone())
     }
 
     pub fn permits(&self, action: Action, key: &str) -> bool {

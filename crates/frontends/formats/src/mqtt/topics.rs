@@ -99,6 +99,15 @@ impl TopicMapping {
         key
     }
 
+    /// How the name of a user, a virtual host or a client appears in the key of a topic that contains it. RabbitMQ
+    /// compares keys with the name as it is.
+    pub fn name_in_key(self, name: &str) -> String {
+        match self {
+            TopicMapping::Swap => self.binding_key(name),
+            TopicMapping::DotsSeparate | TopicMapping::Sparkplug => name.to_owned(),
+        }
+    }
+
     #[inline]
     pub(super) fn is_key_of(self, topic: &str, key: &str) -> bool {
         let pairs = topic.bytes().zip(key.bytes());

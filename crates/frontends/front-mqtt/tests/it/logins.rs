@@ -165,8 +165,8 @@ fn a_client_id_is_a_literal_in_a_permission() {
         ("a.1", "devices/a.1", "suback 0"),
         ("a.1", "devices/ab1", "suback 0x87"),
         (".*", "devices/other", "suback 0x87"),
-        ("#", "devices/#", "suback 0"),
-        ("+", "devices/+", "suback 0"),
+        ("#", "devices/#", "suback 0x87"),
+        ("+", "devices/+", "suback 0x87"),
     ] {
         let mut peer = MqttPeer::open(node, by("guest", clean(client_id)));
         assert_eq!(peer.subscribe(node, filter, 0), expected, "{client_id}");
@@ -213,4 +213,30 @@ fn a_wildcard_for_the_queues_of_jms_takes_no_message_of_a_session() {
     let mut client = OpenwireTestClient::open(node, "jms");
     client.consume(node, 1, openwire_client::queue(">"), 10);
     assert_eq!(crate::counts(node, "a"), Some((1, 0)));
+}
+
+#[test]
+fn the_name_of_a_virtual_host_is_spelled_as_in_a_topic() {
+    let node = &mut harness();
+    grant(node, "guest", ".*", r"^{username}\.a{namespace}b$");
+    let mut peer = MqttPeer::open(node, by("guest", clean("a")));
+    let filters = [("guest/a/b", 0), ("guest/a.b", 0)];
+    assert_eq!(peer.subscribe_all(node, &filters, &[]), "suback 0 0x87");
+}
+
+#[test]
+fn a_user_name_is_spelled_as_in_a_topic_and_is_no_wildcard() {
+    for (name, filter, expected) in [
+        ("ann.lee", "users/ann.lee/#", "suback 0"),
+        ("ann.lee", "users/ann/lee/#", "suback 0x87"),
+        ("*", "users/*/a", "suback 0"),
+        ("*", "users/+/a", "suback 0x87"),
+        ("+", "users/+/a", "suback 0x87"),
+    ] {
+        let node = &mut harness();
+        node.admit_user(name);
+        grant(node, name, ".*", r"^users\.{username}\.");
+        let mut peer = MqttPeer::open(node, by(name, clean("a")));
+        assert_eq!(peer.subscribe(node, filter, 0), expected, "{name} {filter}");
+    }
 }

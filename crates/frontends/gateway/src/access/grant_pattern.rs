@@ -13,7 +13,15 @@ const EVERY_NAME: &str = ".*";
 /// Matches the name of a virtual host or an object, or a key. In all but an exact one, `{vhost}` stands for the name
 /// of the virtual host, and `{client_id}` for the id of an MQTT client.
 #[derive(Clone, Debug)]
-pub struct GrantPattern(Arc<WrittenPattern>);
+pub struct GrantPattern(Arc<WrittenPattern>, Option<Arc<PatternOrigin>>);
+
+/// The pattern for keys before a backend has put names into it.
+#[derive(Debug)]
+struct PatternOrigin {
+    template: GrantPattern,
+    /// Each variable with its value.
+    values: Vec<(String, String)>,
+}
 
 #[derive(Debug)]
 struct WrittenPattern {
@@ -77,9 +85,43 @@ impl GrantPattern {
         utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
     }
 
+    /// For a pattern of keys into which a backend has put these values, each in place of its variable in `template`.
+    /// How a key spells a name depends on the protocol.
+    ///
+    /// # Errors
+    /// The error of `template`.
+    pub fn made_from(
+        self,
+        template: impl FnOnce() -> Result<GrantPattern, String>,
+        values: Vec<(String, String)>,
+    ) -> Result<GrantPattern, String> {
+        if !values
+            .iter()
+            .any(|it| it.1.contains(['.', '/', '+', '*', '#']))
+        {
+            return Ok(self);
+        }
+        let template = template()?;
+        Ok(GrantPattern(
+            self.0,
+            Some(Arc::new(PatternOrigin { template, values })),
+        ))
+    }
+
+    /// The same pattern with another spelling of the values that it was [made from](GrantPattern::made_from).
+    pub(super) fn respelled(&self, spell: impl Fn(&str) -> String) -> Option<GrantPattern> {
+        let Some(origin) = &self.1 else {
+            return Some(self.clone());
+        };
+        let mut values = origin.values.iter();
+        values.try_fold(origin.template.clone(), |pattern, (variable, value)| {
+            pattern.with_variable(variable, &spell(value))
+        })
+    }
+
     fn new(text: &str, form: PatternForm) -> GrantPattern {
         let text = text.into();
-        GrantPattern(Arc::new(WrittenPattern { text, form }))
+        GrantPattern(Arc::new(WrittenPattern { text, form }), None)
     }
 
     pub(super) fn is_any(&self) -> bool {

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use broker::topology::Action;
+use broker::topology::{Action, Pattern};
+use formats::mqtt::topics::TopicMapping;
 use patterns::NamePattern;
 use patterns::budget::StepBudget;
 
@@ -56,13 +57,25 @@ impl Grants {
         self.0.iter()
     }
 
-    /// `client_id` is that of an MQTT client, as it appears in a key.
-    pub(crate) fn in_vhost(&self, vhost: &str, client_id: Option<&str>) -> VhostGrants {
-        let expanded = |pattern: &GrantPattern| {
-            let pattern = pattern.with_variable(VHOST_VARIABLE, vhost)?;
-            match client_id {
-                Some(id) => pattern.with_variable(CLIENT_ID_VARIABLE, id),
+    /// `device` has the id of an MQTT client, and how its topics become keys.
+    pub(crate) fn in_vhost(
+        &self,
+        vhost: &str,
+        device: Option<(&str, TopicMapping)>,
+    ) -> VhostGrants {
+        let expanded = |pattern: &GrantPattern, spell: &dyn Fn(&str) -> String| {
+            let pattern = pattern.respelled(spell)?;
+            let pattern = pattern.with_variable(VHOST_VARIABLE, &spell(vhost))?;
+            match device {
+                Some((id, _)) => pattern.with_variable(CLIENT_ID_VARIABLE, &spell(id)),
                 None => Some(pattern),
+            }
+        };
+        let in_key = |action: Action, name: &str| {
+            let name = device.map_or_else(|| name.to_owned(), |it| it.1.name_in_key(name));
+            match action {
+                Action::Read => Pattern::without_wildcards(&name),
+                Action::Write | Action::Configure => name,
             }
         };
         let mut budget = new_budget();
@@ -72,8 +85,9 @@ impl Grants {
             Some(Grant {
                 vhost: hosts,
                 action: grant.action,
-                name: expanded(&grant.name)?,
-                key: grant.key.as_ref().and_then(expanded),
+                name: expanded(&grant.name, &|name: &str| name.to_owned())?,
+                key: (grant.key.as_ref())
+                    .and_then(|key| expanded(key, &|name: &str| in_key(grant.action, name))),
             })
         };
         VhostGrants(self.iter().filter_map(&mut here).collect())
@@ -169,13 +183,41 @@ mod tests {
     }
 
     #[test]
+    fn a_name_in_a_key_is_spelled_as_in_a_topic_and_is_no_wildcard() {
+        let reads = |name: &str, mapping: Option<TopicMapping>, key: &str| {
+            let pattern = format!("users.{}.*", GrantPattern::wildcard_literal(name));
+            let template = || GrantPattern::wildcard("users.{sub}.*");
+            let values = vec![("{sub}".to_owned(), name.to_owned())];
+            let keys = GrantPattern::wildcard(&pattern)
+                .unwrap()
+                .made_from(template, values);
+            let grant = Grant {
+                vhost: GrantPattern::any(),
+                action: Action::Read,
+                name: GrantPattern::any(),
+                key: keys.ok(),
+            };
+            let here = Grants::new(vec![grant])
+                .unwrap()
+                .in_vhost("/", mapping.map(|it| ("c", it)));
+            here.permit_key(Action::Read, "x", key)
+        };
+        let swap = Some(TopicMapping::Swap);
+        assert!(
+            reads("ann.lee", swap, "users.ann/lee.#") && !reads("ann.lee", swap, "users.ann.lee.#")
+        );
+        assert!(reads("ann.lee", None, "users.ann.lee.#"));
+        assert!(!reads("*", None, "users.*.a") && !reads("+", swap, "users.*.a"));
+    }
+
+    #[test]
     fn a_key_needs_one_grant_for_its_vhost_its_exchange_and_itself() {
         let all = grants(&[
             (Action::Write, "shop/x/{vhost}.{client_id}.*"),
             (Action::Write, "shop/y"),
             (Action::Write, "lab/*/*"),
         ]);
-        let shop = all.in_vhost("shop", Some("c1"));
+        let shop = all.in_vhost("shop", Some(("c1", TopicMapping::Swap)));
         assert!(shop.admit() && shop.limit_keys());
         assert!(shop.permit(Action::Write, "y") && !shop.permit(Action::Read, "y"));
         assert!(shop.permit_key(Action::Write, "x", "shop.c1.a"));

@@ -15,7 +15,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use broker::topology::{BindingTarget, Pattern, Queue, TopicPermission, TopologyChange};
+use broker::topology::{BindingTarget, Queue, TopicPermission, TopologyChange};
 use broker::work::cost;
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
@@ -23,6 +23,7 @@ use declarations::mqtt_queues::{
     MqttQueue, is_membership_key, session_queue, transient_session_queue,
 };
 use declarations::resource::Resource;
+use formats::mqtt::topics::TopicMapping;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::rights::ProtocolRules;
@@ -33,8 +34,8 @@ use crate::frontend::Context;
 /// What the rights of an MQTT client depend on, besides its user.
 pub struct MqttIdentity {
     pub client_id: Box<str>,
-    /// The client id as it appears in the key of a topic. It replaces `{client_id}` in topic permissions.
-    pub client_key: Box<str>,
+    /// How its topics become keys. The values of variables in topic permissions are spelled the same way.
+    pub mapping: TopicMapping,
     /// The address that has the topics as keys.
     pub exchange: Arc<str>,
 }
@@ -57,7 +58,7 @@ pub(super) struct MqttRules {
 /// A topic permission for one client id.
 struct ExpandedPermission {
     of_user: Arc<TopicPermission>,
-    /// `None` if it lacks the variable. Such clients share the compiled patterns of their user.
+    /// `None` if its variables have the values of all protocols. Such clients share the compiled patterns of their user.
     of_client: Option<Box<TopicPermission>>,
 }
 
@@ -67,27 +68,37 @@ impl MqttRules {
         permission: &Arc<TopicPermission>,
         action: Action,
         key: &str,
+        cx: &Context<'_>,
     ) -> bool {
         let mut expanded = self.expanded.borrow_mut();
         expanded.take_if(|it| !Arc::ptr_eq(&it.of_user, permission));
         let expanded = expanded.get_or_insert_with(|| ExpandedPermission {
             of_user: Arc::clone(permission),
-            of_client: permission
-                .with_variable(CLIENT_ID_VARIABLE, &self.identity.client_key)
-                .map(Box::new),
+            of_client: self.expand(permission, cx).map(Box::new),
         });
         let permission = expanded.of_client.as_deref().unwrap_or(permission);
         permission.permits(action, key)
     }
 
-    pub fn client_key(&self) -> &str {
-        &self.identity.client_key
+    #[cold]
+    fn expand(&self, permission: &TopicPermission, cx: &Context<'_>) -> Option<TopicPermission> {
+        let vhost: &str = cx.topology.namespace_name(permission.spec.namespace);
+        let names = [&*permission.spec.user, vhost, &*self.identity.client_id];
+        let [user, host, client] = names.map(|name| self.identity.mapping.name_in_key(name));
+        let differs = permission.has_variable(CLIENT_ID_VARIABLE)
+            || permission.has_variable(TopicPermission::USER_VARIABLE) && user != names[0]
+            || permission.has_variable(TopicPermission::NAMESPACE_VARIABLE) && host != vhost;
+        let variables = [
+            (TopicPermission::USER_VARIABLE, user.as_str()),
+            (TopicPermission::NAMESPACE_VARIABLE, host.as_str()),
+            (CLIENT_ID_VARIABLE, client.as_str()),
+        ];
+        differs.then(|| permission.with_variables(&variables))
     }
 
-    /// With such an id, a permission for the client's own topics would look like one for a wildcard.
-    pub fn has_wildcard_id(&self) -> bool {
-        let key = &self.identity.client_key;
-        key.contains('*') || key.contains(Pattern::MANY)
+    /// The client id, and how its topics become keys.
+    pub fn device(&self) -> (&str, TopicMapping) {
+        (&self.identity.client_id, self.identity.mapping)
     }
 }
 

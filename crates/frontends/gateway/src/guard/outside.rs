@@ -101,6 +101,6 @@ impl Rights {
             return None;
         };
         let vhost = cx.topology.namespace_name(cx.names.namespace());
-        Some(grants.in_vhost(vhost, self.mqtt_rules().map(|it| it.client_key())))
+        Some(grants.in_vhost(vhost, self.mqtt_rules().map(|it| it.device())))
     }
 }

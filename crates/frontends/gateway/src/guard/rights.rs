@@ -241,7 +241,7 @@ impl Rights {
         }
         let permission = user.and_then(|user| cx.names.topic_permission(user.id(), address));
         permission.is_none_or(|permission| match self.mqtt_rules() {
-            Some(rules) => rules.permits_key(permission, action, key),
+            Some(rules) => rules.permits_key(permission, action, key, cx),
             None => permission.permits(action, key),
         })
     }

@@ -9,7 +9,6 @@ use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
 
 use super::Rights;
-use super::mqtt::MqttRules;
 use super::rights::ProtocolRules;
 use crate::access::Action;
 use crate::frontend::Context;
@@ -120,8 +119,7 @@ impl Rights {
                 "*" | Pattern::MANY => "x",
                 other => other,
             };
-            !self.mqtt_rules().is_some_and(MqttRules::has_wildcard_id)
-                && Pattern::new(key).matches(topic)
+            Pattern::new(key).matches(topic)
                 && may_read(key)
                 && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
         };

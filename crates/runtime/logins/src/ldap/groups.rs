@@ -317,7 +317,9 @@ fn grants_of(permission: &LdapPermissionConfig, name: &str) -> Result<Vec<Grant>
         EVERYONE => GrantPattern::any(),
         name => GrantPattern::exact(name),
     };
-    let key = compiled(permission.keys.as_deref().unwrap_or(".*"))?;
+    let keys = permission.keys.as_deref().unwrap_or(".*");
+    let values = vec![(USERNAME_PLACEHOLDER.to_owned(), name.to_owned())];
+    let key = compiled(keys)?.made_from(|| GrantPattern::regex(keys), values)?;
     let grant = |(action, pattern): (Action, &Option<String>)| {
         Ok(Grant {
             vhost: vhost.clone(),

@@ -99,18 +99,33 @@ impl ScopeReader<'_> {
             vhost: self.pattern(vhost)?,
             action,
             name: self.pattern(name)?,
-            key: key.map(|key| self.pattern(key)).transpose()?,
+            key: key.map(|key| self.key_pattern(key)).transpose()?,
         }))
     }
 
     fn pattern(&mut self, written: &str) -> Result<GrantPattern, String> {
         let pattern = self.with_claims(written)?;
+        self.compiled(&pattern)
+    }
+
+    fn key_pattern(&mut self, written: &str) -> Result<GrantPattern, String> {
+        let pattern = self.pattern(written)?;
+        let parts = written.split('{').skip(1);
+        let names = parts.filter_map(|part| Some(part.split_once('}')?.0));
+        let values = names.filter(|name| *name != "vhost").map(|name| {
+            let value = self.claims.get(name).and_then(Value::as_str);
+            (format!("{{{name}}}"), value.unwrap_or(name).to_owned())
+        });
+        pattern.made_from(|| self.compiled(written), values.collect())
+    }
+
+    fn compiled(&self, pattern: &str) -> Result<GrantPattern, String> {
         match self.syntax {
-            ScopeSyntax::Wildcard => GrantPattern::wildcard(&pattern),
+            ScopeSyntax::Wildcard => GrantPattern::wildcard(pattern),
             ScopeSyntax::Regex if pattern == ".*" => Ok(GrantPattern::any()),
             ScopeSyntax::Regex => {
                 // Alone first: `a)|(b` would escape from the anchors.
-                GrantPattern::regex(&pattern)?;
+                GrantPattern::regex(pattern)?;
                 GrantPattern::regex(&format!(r"\A(?:{pattern})\z"))
             }
         }
