@@ -2,16 +2,19 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use broker::id::{Durability, NamespaceId};
 use broker::topology::{
-    NamespaceSpec, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec,
+    NamespaceSpec, PermissionSpec, QueueSpec, TopicPermissionSpec, TopologyChange, UserSpec,
 };
+use declarations::resource::Resource;
 use front_mqtt::{MqttFrontend, MqttSettings};
 use gateway::access::Action;
 use gateway::frontend::{Frontend, Protocol, TlsIdentity};
-use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
+use gateway::guard::{AuthorizationEntry, AuthorizedPlaces, StoredRights};
 use jms::{ActivemqSettings, SharedJms};
 use mqtt::{MqttConnect, MqttPacket, MqttVersion};
 use settings::{MqttConfig, StorePassword};
+use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting};
 use testbed::openwire_client::{self, OpenwireTestClient};
@@ -238,5 +241,37 @@ fn a_user_name_is_spelled_as_in_a_topic_and_is_no_wildcard() {
         grant(node, name, ".*", r"^users\.{username}\.");
         let mut peer = MqttPeer::open(node, by(name, clean("a")));
         assert_eq!(peer.subscribe(node, filter, 0), expected, "{name} {filter}");
+    }
+}
+
+#[test]
+fn a_user_who_may_read_only_some_topics_cannot_name_the_queue_of_a_subscription() {
+    let mut frontends = openwire_client::frontends();
+    frontends.extend(testbed::mqtt_client::frontends());
+    let node = &mut GatewayHarness::new(frontends);
+    node.run();
+    MqttPeer::subscriber(node, lasting("a"), "$share/g/#", 1).leave(node);
+    let durable = QueueSpec::new("amq.sub.c.n", Durability::Durable);
+    node.change(TopologyChange::DeclareQueue(durable));
+    for (keys, is_refused) in [("^(?!secret)", true), (".*", false)] {
+        grant(node, "guest", ".*", keys);
+        for name in ["mqtt-subscription-aqos1", "amq.mqtt.g/#", "amq.sub.c.n"] {
+            let consume = amqp::client::consume(name, "");
+            let answer = AmqpTestClient::open(node)
+                .call(node, 1, &[consume])
+                .concat();
+            assert_eq!(answer.contains("ACCESS_REFUSED"), is_refused, "{answer}");
+            let names = node.topology().scope(NamespaceId::DEFAULT);
+            let over_http =
+                StoredRights::of(names, "guest").check(Action::Read, Resource::Queue(name));
+            assert_eq!(over_http.is_err(), is_refused, "{name}");
+        }
+        let mut jms = OpenwireTestClient::open_as(node, &is_refused.to_string(), "guest");
+        for (number, name) in [(1, "mqtt-subscription-aqos1"), (2, "amq.sub.c.n")] {
+            let answer = jms
+                .consume(node, number, openwire_client::queue(name), 1)
+                .concat();
+            assert_eq!(answer.contains("not authorized"), is_refused, "{answer}");
+        }
     }
 }

@@ -140,6 +140,13 @@ impl VhostGrants {
         })
     }
 
+    /// Whether a right to read has a pattern for keys, and none is for all keys of all exchanges.
+    pub fn limit_read_keys(&self) -> bool {
+        let is_limited = |it: &Grant| it.key.is_some() && !it.has_every_key();
+        let is_all = |it: &Grant| it.has_every_key() && it.name.is_any();
+        self.of(Action::Read).any(is_limited) && !self.of(Action::Read).any(is_all)
+    }
+
     fn of(&self, action: Action) -> impl Iterator<Item = &Grant> {
         self.0.iter().filter(move |it| it.action == action)
     }

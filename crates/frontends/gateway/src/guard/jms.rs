@@ -148,7 +148,10 @@ impl Rights {
                 && self.permits_key(action, address, key, cx)
         };
         match object {
-            JmsObject::Queue(name) => self.permission_permits(action, Resource::Queue(name), cx),
+            JmsObject::Queue(name) => {
+                self.permission_permits(action, Resource::Queue(name), cx)
+                    && (action != Action::Read || !self.has_hidden_topics(name, cx))
+            }
             JmsObject::Topic(name) if action == Action::Read && self.has_topic_permissions(cx) => {
                 keyed(TOPICS, &topic_pattern(name))
             }

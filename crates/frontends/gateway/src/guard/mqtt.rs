@@ -58,7 +58,7 @@ pub(super) struct MqttRules {
 /// A topic permission for one client id.
 struct ExpandedPermission {
     of_user: Arc<TopicPermission>,
-    /// `None` if its variables have the values of all protocols. Such clients share the compiled patterns of their user.
+    /// `None` if its variables have their usual values. Such clients share the compiled patterns of their user.
     of_client: Option<Box<TopicPermission>>,
 }
 

@@ -2,15 +2,15 @@
 
 use broker::command_batch::{Command, ConsumerOptions};
 use broker::id::{ConsumerId, QueueId, Token};
-use broker::topology::{BindingTarget, Queue, QueueSpec};
+use broker::topology::{BindingTarget, Pattern, Queue, QueueSpec};
 use declarations::activemq::names::{SubscriptionQueue, TOPICS};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::mqtt_queues::MqttQueue;
 use declarations::resource::Resource;
 
-use super::{PermittedCommand, Rights, Waiver};
-use crate::access::Action;
+use super::{PermittedCommand, Rights, StoredRights, Waiver};
+use crate::access::{Action, RightsSource, VhostGrants};
 use crate::frontend::Context;
 
 /// The proof that a user may consume a queue, for a front end that must know before it registers the consumer.
@@ -32,7 +32,40 @@ impl ConsumerPermit {
     }
 }
 
+/// The queue of a subscription has every message that its wildcards match. Only the deliveries to its subscriber check
+/// each topic, so a user who may read only some topics cannot read it in any other way.
+pub(super) fn is_subscription_queue(name: &str) -> bool {
+    MqttQueue::of(name).is_some() || SubscriptionQueue::of(name).is_some()
+}
+
 impl Rights {
+    /// Whether the user may not read this queue of [another protocol's subscription](is_subscription_queue).
+    pub(super) fn hides_queue(&self, name: &str, cx: &Context<'_>) -> bool {
+        let is_subscriber = match MqttQueue::of(name) {
+            Some(_) => self.mqtt_rules().is_some(),
+            None => self.is_jms(),
+        };
+        !is_subscriber && self.has_hidden_topics(name, cx)
+    }
+
+    /// Whether a queue can have messages of topics that the user may not read.
+    pub(super) fn has_hidden_topics(&self, queue: &str, cx: &Context<'_>) -> bool {
+        let user = self.user().filter(|_| self.has_topic_permissions(cx));
+        let Some(user) = user.filter(|_| is_subscription_queue(queue)) else {
+            return false;
+        };
+        match user.rights() {
+            RightsSource::Stored => {
+                StoredRights::of_user(cx.names, user.clone()).reads_only_some_keys()
+            }
+            RightsSource::Granted(_) => self.granted(cx, VhostGrants::limit_read_keys),
+            RightsSource::Asked(_) => {
+                self.permits(Action::Read, Resource::Address(TOPICS), cx)
+                    && !self.permits_key(Action::Read, TOPICS, Pattern::MANY, cx)
+            }
+        }
+    }
+
     pub fn permit_consumer(
         &self,
         queue: QueueId,

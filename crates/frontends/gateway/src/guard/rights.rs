@@ -311,6 +311,7 @@ impl Rights {
         !is_denied
             && (action == Action::Write || !self.is_topic_of_another_connection(resource, cx))
             && self.pattern_permits(action, resource, cx)
+            && !matches!((action, resource), (Action::Read, Resource::Queue(name)) if self.hides_queue(name, cx))
     }
 
     /// The name of a temporary topic has its client's host name, which a pattern can match by chance.

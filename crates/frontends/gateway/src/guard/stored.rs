@@ -19,6 +19,7 @@ use declarations::rocketmq::acl_decision::denies;
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::decisions::WantedRight;
 use super::outside::has_topics;
+use super::queues::is_subscription_queue;
 use crate::access::{Action, NamespaceAccess, RightsAnswer, RightsSource, User, VhostGrants};
 
 /// What a user may do in one namespace.
@@ -107,6 +108,11 @@ impl<'t> StoredRights<'t> {
 
     /// An address counts as a topic of RocketMQ unless it is an exchange.
     pub fn check(&self, action: Action, resource: Resource<'_>) -> Result<(), Forbidden> {
+        if let (Action::Read, Resource::Queue(name)) = (action, resource)
+            && is_subscription_queue(name)
+        {
+            self.require(!self.reads_only_some_keys(), action, || resource.into())?;
+        }
         let granted = |it: &VhostGrants| it.permit(action, resource.name());
         if let Some(is_permitted) = self.outside(WantedRight::on(action, resource), granted) {
             let is_permitted = is_permitted && self.is_admitted();
@@ -153,6 +159,23 @@ impl<'t> StoredRights<'t> {
         let outside = self.outside_permits_every_key(Action::Read, address);
         outside.unwrap_or_else(stored)
             && self.check(Action::Read, Resource::Address(address)).is_ok()
+    }
+
+    /// Whether a topic permission, or what stands for it outside, keeps some keys from the user.
+    pub(super) fn reads_only_some_keys(&self) -> bool {
+        match self.user.rights() {
+            RightsSource::Stored => {
+                (self.address_with_forbidden_keys(Action::Read, None)).is_some()
+            }
+            RightsSource::Granted(_) => self
+                .grants
+                .as_ref()
+                .is_some_and(VhostGrants::limit_read_keys),
+            RightsSource::Asked(_) => {
+                self.check(Action::Read, Resource::Address(TOPICS)).is_ok()
+                    && self.outside_permits_every_key(Action::Read, TOPICS) != Some(true)
+            }
+        }
     }
 
     /// Checks that no topic permission excludes a key of messages to this address.
