@@ -46,6 +46,8 @@ struct MqttAnswer {
     kind: MqttAnswerKind,
     id: u16,
     is_ready: bool,
+    /// A full queue has refused the message. Others may have it.
+    has_full_queue: bool,
     reason: MqttReason,
     refusal: Option<Box<MqttFault>>,
 }
@@ -87,6 +89,7 @@ impl MqttIncoming {
             kind,
             id,
             is_ready: true,
+            has_full_queue: false,
             reason,
             refusal: None,
         });
@@ -340,6 +343,9 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
         if let Some(refusal) = refusal {
+            if let Some(answer) = self.incoming.answer(number) {
+                answer.has_full_queue = matches!(refusal, Refusal::QueueFull { .. });
+            }
             self.refuse_publish(number, refusal.into(), scope);
         } else if let Some(answer) = self.incoming.answer(number) {
             answer.is_ready = true;
@@ -418,6 +424,16 @@ impl MqttConnection {
             let (mut ack, mut buffer) =
                 (MqttAck::with_reason(answer.id, answer.reason), Vec::new());
             if let Some(fault) = &answer.refusal {
+                // As in RabbitMQ. A client that is disconnected would repeat the message at once, and for ever.
+                if answer.has_full_queue
+                    && answer.kind == MqttAnswerKind::Ack
+                    && self.version() < MqttVersion::V5
+                {
+                    scope.shell.warn("unanswered MQTT messages", scope.cx, || {
+                        format!("an MQTT 3 message gets no PUBACK: {:?}", fault.text)
+                    });
+                    continue;
+                }
                 if self.closes_for(fault, scope) {
                     return Err(MqttFault::clone(fault));
                 }

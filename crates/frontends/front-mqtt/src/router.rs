@@ -11,7 +11,7 @@ use gateway::Interceptors;
 use gateway::frontend::Context;
 use gateway::guard::{PermittedExtras, SendPermit};
 use gateway::routing::Routing;
-use mqtt::{MqttProperties, MqttPublish};
+use mqtt::{MqttProperties, MqttPublish, Qos};
 
 #[derive(Default)]
 pub(crate) struct MqttRouter {
@@ -94,11 +94,13 @@ impl MqttRouter {
             .publish(message.publish.payload.len(), message.token.is_some());
         self.producers.destinations += destinations.len() as u64;
 
-        // A refused message is sent again, so it must have no effect. Only a transaction is refused as a whole.
+        // A refused message may be sent again, so with QoS 2 it must have no effect. Only a transaction is refused as a
+        // whole. With QoS 1, one full queue does not keep a message from the others.
         let holds = route.others.holds();
         let effects = destinations.len() + holds.len() + usize::from(message.publish.retain);
         let may_refuse = |destination| may_refuse(destination, cx.topology);
-        let commit = (message.token).filter(|_| effects > 1 && destinations.iter().any(may_refuse));
+        let is_whole = message.publish.qos == Qos::ExactlyOnce && effects > 1;
+        let commit = (message.token).filter(|_| is_whole && destinations.iter().any(may_refuse));
         let publish = PublishCommand {
             token: message.token.filter(|_| commit.is_none()),
             envelope: &envelope,

@@ -170,7 +170,7 @@ fn large_retained_messages_wait_for_the_end_of_an_alarm() {
 }
 
 #[test]
-fn a_message_that_a_full_queue_refuses_reaches_nobody() {
+fn a_full_queue_keeps_only_a_message_with_qos_2_from_the_others() {
     let node = &mut harness();
     let mut full = QueueSpec::new("full", Durability::Durable);
     (full.options.messages_max, full.options.overflow) = (Some(1), Some(Overflow::Refuse));
@@ -200,8 +200,14 @@ fn a_message_that_a_full_queue_refuses_reaches_nobody() {
     }
     // Nobody repeats a message with QoS 0.
     sender.publish(node, "a", "unanswered", 0);
-    assert_eq!(other.read(node), "publish a=fits; publish a=unanswered");
-    assert_eq!(other.subscribe(node, "#", 0), "suback 0");
+    assert_eq!(
+        other.read(node),
+        "publish a=fits; publish a=refused; publish a=unanswered"
+    );
+    assert_eq!(
+        other.subscribe(node, "#", 0),
+        "suback 0; publish b=refused retain"
+    );
 }
 
 /// A session of the client `a`, whose client has left.

@@ -127,7 +127,12 @@ fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
         assert_eq!(twice, format!("pubrec #1 {code}; pubrec #1 {code}"));
         assert_eq!(peer.pubrel(node, 1), "pubcomp #1 0x92");
         let mut old = MqttPeer::open(node, MqttConnect::new(MqttVersion::V311, "old"));
-        assert_eq!(old.publish(node, topic, "x", 1), "closed");
+        if topic == "full" {
+            assert_eq!(old.publish(node, topic, "x", 1), "");
+            assert_eq!(old.publish(node, "other", "x", 1), "puback #1");
+        }
+        let qos = 1 + u8::from(topic == "full");
+        assert_eq!(old.publish(node, topic, "x", qos), "closed");
     }
     assert_eq!(peer.publish(node, &long[1..], "x", 1), "puback #1 0x10");
     for item in [
