@@ -34,6 +34,7 @@ pub mod message_hash;
 pub mod message_request;
 pub mod missing;
 pub mod mqtt;
+pub mod mqtt_definitions;
 pub mod names;
 pub mod node;
 pub mod object_request;

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
+use api::mqtt_definitions::{is_merged, merge_sessions};
 use broker::topology::Topology;
 use config::PasswordRule;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use server::mailbox::session::WORDS;
 use server::setup::apply_changes::ApplyChanges;
 
@@ -134,11 +135,15 @@ impl<'a> Definitions<'a> {
                 report.add("definitions", &Value::Null, Some(difference));
             }
         }
+        let merged = self.with_merged_sessions();
         // Bridges come last: a running one would declare a missing queue, without its defined arguments.
         let passes = plan::CATEGORIES.iter().map(|category| (category, false));
         let bridges = plan::CATEGORIES.iter().filter(|it| it.name == PARAMETERS);
         for (category, of_bridges) in passes.chain(bridges.map(|category| (category, true))) {
-            let objects = self.categories.get(category.name).and_then(Value::as_array);
+            let objects = merged
+                .get(category.name)
+                .or(self.categories.get(category.name));
+            let objects = objects.and_then(Value::as_array);
             let of_table = rocketmq::of_table(self.categories, category.name, &self.rocketmq);
             let mut objects: Vec<&Value> = objects.into_iter().flatten().chain(&of_table).collect();
             objects.retain(|object| is_bridge(category.name, object) == of_bridges);
@@ -180,6 +185,18 @@ impl<'a> Definitions<'a> {
             named.for_each(|named| vhost.clone_into(named));
         }
         Ok(report)
+    }
+
+    /// The queues and bindings with one queue for each MQTT session; null if the document has no others.
+    fn with_merged_sessions(&self) -> Value {
+        let [queues, bindings] = ["queues", "bindings"].map(|name| self.categories.get(name));
+        let lists = [queues, bindings].into_iter().flatten();
+        if !lists.filter_map(Value::as_array).flatten().any(is_merged) {
+            return Value::Null;
+        }
+        let mut merged = json!({ "queues": queues, "bindings": bindings });
+        merge_sessions(&mut merged);
+        merged
     }
 
     fn has_only_default_users(&self, topology: &Topology) -> bool {

@@ -475,3 +475,32 @@ fn a_key_without_effect_does_not_lose_its_policy() {
         assert_eq!(queue.spec.effective_options().message_ttl_ms, Some(7));
     }
 }
+
+#[test]
+fn the_two_queues_of_an_mqtt_session_become_one() {
+    let name = |end: &str| format!("mqtt-subscription-{end}");
+    let queue = |end: &str| json!({"vhost": "/", "name": name(end)});
+    let binding = |end: &str| {
+        json!({"vhost": "/", "source": "amq.topic", "destination": name(end), "destination_type": "queue",
+            "routing_key": end})
+    };
+    let ends = ["aqos0", "aqos1", "bqos0"];
+    let document = json!({"queues": ends.map(queue), "bindings": ends.map(binding)});
+    let mut topology = started();
+    assert!(import(&mut topology, &document, None).notes.is_empty());
+    let exported = export_all(&topology);
+    assert_eq!(objects(&exported, "queues", "/").len(), 2);
+    let bindings = exported["bindings"].as_array().unwrap();
+    for (key, end, qos) in [
+        ("aqos0", "aqos1", Some(0)),
+        ("aqos1", "aqos1", None),
+        ("bqos0", "bqos1", Some(0)),
+    ] {
+        let found = bindings.iter().find(|it| it["routing_key"] == key).unwrap();
+        assert_eq!(found["destination"], name(end));
+        assert_eq!(
+            found["arguments"]["x-mqtt-subscription-opts"]["qos"].as_u64(),
+            qos
+        );
+    }
+}
