@@ -16,7 +16,7 @@ pub(crate) const TOPICS_MAX: usize = 10_000;
 pub(crate) const RECOVERY_BUFFER_BYTES_MAX: usize = 32 << 20;
 
 /// Queues attached to one composite or wildcard consumer.
-pub const ATTACHMENTS_MAX: usize = 4_096;
+pub const ATTACHMENTS_MAX: usize = 16_384;
 
 /// A user's share of the pairs of such a consumer and a queue. Each needs about 800 bytes.
 pub(crate) const WILDCARD_QUEUES_MAX: usize = 100_000;

@@ -112,11 +112,11 @@ fn a_user_with_narrow_rights_creates_as_much_as_stays_free() {
 #[test]
 fn a_wildcard_for_too_many_queues_is_refused() {
     let mut world = harness();
-    create_queues(&mut world, "q", 4097);
+    create_queues(&mut world, "q", 16_385);
     let mut client = OpenwireTestClient::open(&mut world, "ID:1");
     let refused = client.consume(&mut world, 1, queue("q.>"), 1).concat();
     assert!(
-        refused.ends_with("openwire-queues-of-consumer has reached 4096"),
+        refused.ends_with("openwire-queues-of-consumer has reached 16384"),
         "{refused}"
     );
     assert_eq!(world.holders("jms-consumers"), "");

@@ -30,7 +30,7 @@ use remembered::RememberedGroup;
 /// Maximum number of groups per connection, producers and consumers together.
 pub const GROUPS_MAX: usize = 2_048;
 /// Maximum text size of a member's subscriptions.
-pub const SUBSCRIPTIONS_BYTES_MAX: usize = 256 << 10;
+pub const SUBSCRIPTIONS_BYTES_MAX: usize = 1 << 20;
 /// A member without a heartbeat for this time is removed.
 pub const EXPIRY_MS: u64 = 120_000;
 

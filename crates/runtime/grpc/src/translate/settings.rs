@@ -19,7 +19,7 @@ const RETRY_DELAYS: [i64; 18] = [
 const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 /// The limits of the front end: the groups of a connection, and the subscriptions of a group.
 pub const TOPICS_MAX: usize = 2048;
-const SUBSCRIPTIONS_BYTES_MAX: usize = 256 << 10;
+const SUBSCRIPTIONS_BYTES_MAX: usize = 1 << 20;
 
 pub fn producer_of(topic: &str) -> ProducerData {
     let group_name = topic.to_owned();
