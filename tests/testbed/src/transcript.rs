@@ -77,7 +77,8 @@ fn frontends_with(settings: AmqpSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
     all
 }
 
-fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
+/// The front ends, with one state of JMS for both dialects of STOMP.
+pub fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
     let (settings, jms) = (
         openwire_client::settings(),
         SharedJms::new(activemq.clone()),

@@ -14,5 +14,6 @@ mod openwire_sessions;
 mod openwire_topics;
 mod openwire_xa;
 mod openwire_xa_rights;
+mod stomp_dialects;
 mod stomp_limits;
 mod transcripts;
