@@ -94,9 +94,15 @@ class Slapd:
 
     def start(self):
         urls = f"ldap://127.0.0.1:{self.port} ldaps://127.0.0.1:{self.tls_port}"
-        self.process = subprocess.Popen(self.command("-d", "0", "-h", urls), stdin=subprocess.DEVNULL)
+        with (self.dir / "requests").open("w") as log:
+            self.process = subprocess.Popen(self.command("-d", "stats", "-h", urls), stdin=subprocess.DEVNULL,
+                                            stderr=log)
         self.s.until("slapd", lambda: self.process.poll() is not None or is_listening(self.tls_port))
-        self.s.equal(None, self.process.poll(), "the end of slapd")
+        self.s.equal(None, self.process.poll(), f"the end of slapd: {self.requests()}")
+
+    def requests(self):
+        """Its log since the last start."""
+        return (self.dir / "requests").read_text(errors="replace")
 
     def stop(self):
         self.process.kill()

@@ -18,6 +18,7 @@ import contextlib
 import json
 
 import logins_brokers
+from logins_event_tables import HttpEvents, LdapEvents
 from logins_http_tables import HttpByGet
 from logins_ldap_tables import Jaas, LdapByPattern, LdapBySearch
 from logins_oauth_tables import OauthByKeys
@@ -28,6 +29,7 @@ CHAINS = [
     [LdapByPattern],
     [LdapBySearch, HttpByGet],
     [OauthByKeys],
+    [LdapEvents, HttpEvents],
 ]
 
 
