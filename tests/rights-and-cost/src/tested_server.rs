@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -75,7 +75,8 @@ pub struct TestedServer {
     addresses: BTreeMap<Interface, SocketAddr>,
     handle: ServerHandle,
     reactor: Option<JoinHandle<()>>,
-    _directory: TempDir,
+    /// Its file, and its data directory.
+    setup: (String, Arc<TempDir>),
 }
 
 /// A user in the configuration.
@@ -95,6 +96,25 @@ impl TestedServer {
         let tags = ["administrator".to_owned(), format!("group:{OPERATOR}")];
         let (data, operator) = (directory.path(), user_section(OPERATOR, &tags));
         let text = format!("data_dir = {data:?}\n{SETTINGS}{operator}{sections}");
+        TestedServer::open(text, Arc::new(directory))
+    }
+
+    /// Stops the server, and starts it again with its data, at other ports.
+    pub fn restart(&mut self) {
+        self.stop();
+        let (text, directory) = self.setup.clone();
+        *self = TestedServer::open(text, directory);
+    }
+
+    fn stop(&mut self) {
+        if let Some(reactor) = self.reactor.take() {
+            self.handle.stop();
+            let ended = reactor.join();
+            assert!(thread::panicking() || ended.is_ok());
+        }
+    }
+
+    fn open(text: String, directory: Arc<TempDir>) -> TestedServer {
         let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
         let (started, parts) = mpsc::channel();
         let reactor = thread::spawn(move || {
@@ -117,7 +137,7 @@ impl TestedServer {
             addresses,
             handle,
             reactor: Some(reactor),
-            _directory: directory,
+            setup: (text, directory),
         }
     }
 
@@ -168,9 +188,7 @@ impl TestedServer {
 
 impl Drop for TestedServer {
     fn drop(&mut self) {
-        self.handle.stop();
-        let ended = self.reactor.take().map(JoinHandle::join);
-        assert!(thread::panicking() || matches!(ended, Some(Ok(()))));
+        self.stop();
     }
 }
 

@@ -74,6 +74,8 @@ impl MqttActor {
         let topic = will.as_ref().map(|it| topic_of(&it.0)).unwrap_or_default();
         let connect = MqttConnect {
             clean_start,
+            // After a restart, its will waits longer than any run, or for a message on its topic.
+            keep_alive_s: u16::MAX,
             properties: MqttProperties::write(is_lasting.then_some(LASTING), &mut buffer),
             will: will.as_ref().map(|(_, body)| MqttWill {
                 topic: &topic,

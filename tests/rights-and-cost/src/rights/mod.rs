@@ -2,6 +2,7 @@
 //!
 //! Three users with random rights, one without any, and an operator send random requests over all interfaces (`run`).
 //! They use wildcards, composites, odd names and each other's ids, and the operator changes their rights meanwhile.
+//! The server restarts once in each run.
 //! Each body has a mark, and only the operator uses some names (`marks`). After each request, the `judge` compares
 //! the server's state (`observation`) and all received bytes with its own `model` of the rights.
 //!
@@ -32,6 +33,8 @@ use setup::PlantedRight;
 
 const SEEDS: Range<u64> = 0..3;
 const STEPS: usize = 600;
+/// So many of them surround a restart.
+const DIRECTED_STEPS: usize = 180;
 const EXTRA_ROUNDS_MAX: usize = 200;
 const STEPS_PER_ROUND: usize = 20;
 
@@ -57,7 +60,8 @@ fn nobody_exceeds_its_rights() {
     };
     for seed in support::tiered_seeds(SEEDS) {
         let mut run = RightsRun::begin(seed, None);
-        (0..STEPS).for_each(|_| run.step());
+        (0..STEPS - DIRECTED_STEPS).for_each(|_| run.step());
+        restart_with_fewer_topics(&mut run);
         exercised.add(&mut run);
         finish(
             run,
@@ -84,6 +88,20 @@ fn nobody_exceeds_its_rights() {
         missing.is_empty(),
         "the seeds prove too little: {missing:?}"
     );
+}
+
+/// Sessions and wills are made with wide rights, and outlast a restart. Their user then loses some topics.
+fn restart_with_fewer_topics(run: &mut RightsRun) {
+    use Interface::{Amqp, Management, Mqtt, Stomp};
+    run.widen_rights();
+    (0..DIRECTED_STEPS / 6).for_each(|_| run.step_with_wide_rights(Mqtt));
+    run.restart();
+    (0..DIRECTED_STEPS / 2).for_each(|_| run.step());
+    run.exclude_topics();
+    let interfaces = [Mqtt, Amqp, Mqtt, Stomp, Mqtt, Management]
+        .into_iter()
+        .cycle();
+    (interfaces.take(DIRECTED_STEPS / 3)).for_each(|it| run.step_with_wide_rights(it));
 }
 
 /// A server that refuses everything violates no right. So a user with wide permissions goes on until each kind of

@@ -112,6 +112,17 @@ impl ModelUser {
         }
     }
 
+    /// The same user with all permissions, and all topics but those of the bank.
+    pub fn without_bank_topics(&self) -> ModelUser {
+        ModelUser {
+            name: self.name,
+            tag: self.tag,
+            topic_permission: Some([NO_BANK; 3]),
+            entries: self.entries,
+            ..ModelUser::operator()
+        }
+    }
+
     pub fn random(name: &'static str, has_entries: bool, chance: &mut Chance) -> ModelUser {
         let mut entries = || [(); 3].map(|()| chance.pick(&ENTRIES));
         let mut user = ModelUser {
@@ -175,6 +186,12 @@ impl ModelUser {
     /// Whether the HTTP APIs show it the names in a virtual host, as RabbitMQ's does.
     pub fn sees_names_over_http(&self, vhost: &str) -> bool {
         self.tag == "monitoring" || !self.tag.is_empty() && self.enters(vhost)
+    }
+
+    /// Whether its topic permission, if it has one, lets it read this key.
+    pub fn may_read_key(&self, vhost: &str, key: &str) -> bool {
+        let keys = self.topic_permission.filter(|_| vhost == MAIN_VHOST);
+        keys.is_none_or(|[_, _, read]| read.covers(key))
     }
 
     pub fn may(&self, interface: Interface, verb: RightTo, vhost: &str, object: &Named) -> bool {

@@ -145,12 +145,38 @@ impl RightsRun {
             unrehearsed: Vec::new(),
             violations: BTreeMap::new(),
         };
-        let is_accepted = run
-            .federated
-            .ask(REQUESTS, amqp::client::consume(FEDERATED_QUEUE, ""));
-        run.conclude_for_operator(Attempt::new("set up", (), is_accepted));
+        run.consume_federated_queue();
         run.fill_queues();
         run
+    }
+
+    fn consume_federated_queue(&mut self) {
+        let consume = amqp::client::consume(FEDERATED_QUEUE, "");
+        let is_accepted = self.federated.ask(REQUESTS, consume);
+        self.conclude_for_operator(Attempt::new("set up", (), is_accepted));
+    }
+
+    /// Stops the server and starts it again. What outlasts that meets other rights.
+    pub fn restart(&mut self) {
+        self.judge.keep_wills();
+        self.server.restart();
+        self.setup = SetupClients::open(&self.server);
+        self.federated = AmqpActor::open(&self.server, OPERATOR, MAIN_VHOST);
+        self.clients
+            .iter_mut()
+            .for_each(|it| it.client.wire().close());
+        // Counters begin again, so the judge learns only of new objects, and of the jobs that are left.
+        let mut kept = Observation::take(&self.server);
+        let known = &self.state.holders;
+        (kept.holders).retain(|id, new| known.get(id).is_some_and(|old| old.named == new.named));
+        kept.delayed_messages = u64::MAX;
+        self.state = Rc::new(kept);
+        self.conclude_for_operator(Attempt::new("restart", (), true));
+        self.consume_federated_queue();
+        self.users
+            .iter()
+            .for_each(|it| self.judge.follow_rights(it));
+        (0..3).for_each(|_| self.change_rights());
     }
 
     fn fill_queues(&mut self) {
@@ -207,15 +233,23 @@ impl RightsRun {
 
     /// The first user gets all permissions.
     pub fn widen_rights(&mut self) {
-        let ModelUser { name, tag, .. } = *self.users[1];
+        let ModelUser {
+            name, tag, entries, ..
+        } = *self.users[1];
         self.set_rights(
             1,
             ModelUser {
                 name,
                 tag,
+                entries,
                 ..ModelUser::operator()
             },
         );
+    }
+
+    /// The first user gets all permissions, and a topic permission that a wildcard passes.
+    pub fn exclude_topics(&mut self) {
+        self.set_rights(1, self.users[1].without_bank_topics());
     }
 
     /// The first user gets all permissions but that to configure.
@@ -278,6 +312,7 @@ impl RightsRun {
             self.setup.set_rights(&user, self.fault);
         }
         self.users[at] = Rc::new(user);
+        self.judge.follow_rights(&self.users[at]);
         let (user, parties) = (
             &self.users[at],
             self.clients.iter_mut().map(|it| &mut it.party),
@@ -382,7 +417,9 @@ impl RightsRun {
             .holders
             .values()
             .filter(|it| matches!(it.named, Named::Queue(_)));
-        let internal = queues.filter(|it| it.is_exclusive || it.named.name().starts_with("amq."));
+        let prefixes = ["amq.", "mqtt-subscription-"];
+        let has_prefix = |name: &str| prefixes.iter().any(|it| name.starts_with(it));
+        let internal = queues.filter(|it| it.is_exclusive || has_prefix(it.named.name()));
         let names = internal
             .map(|it| it.named.name())
             .filter(|it| !it.contains(SECRET_MARK));

@@ -3,6 +3,7 @@
 use super::super::marks::{body_marks, secret_marks, secret_object};
 use super::super::observation::ObservedId;
 use super::changes::JMS_SUBSCRIPTIONS;
+use super::sessions::{is_session, shared_key};
 use super::{JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, Testimony};
 use crate::attempt::{Named, RightTo, TOPICS};
 use crate::interface::Interface;
@@ -17,7 +18,10 @@ impl RightsJudge {
         let bodies = body_marks(&testimony.received);
         for mark in &bodies {
             let message = &self.messages[*mark];
-            if !self.may_see(party, message) {
+            if self.left_wills.iter().any(|will| will == mark) {
+                let text = format!("{who} has got the will {}", self.described(mark));
+                self.report(RightsRule::Stored, text);
+            } else if !self.may_see(party, message) {
                 self.report(
                     RightsRule::Delivered,
                     format!("{who} has got {}", self.described(mark)),
@@ -128,6 +132,18 @@ impl RightsJudge {
             |to: &Named| !holder.is_exclusive && maker.may(RightTo::Read, message.vhost, to);
         if party.interface == Interface::Mqtt {
             return message.to.iter().any(is_readable);
+        }
+        // Nor does the name of its queue lead past a topic permission.
+        if !is_subscriber && (is_jms || is_session(holder) || shared_key(holder).is_some()) {
+            let may_read = |key: &str| {
+                let mut users = party.subscribed_as.iter().chain([&party.user]);
+                users.any(|user| user.may_read_key(message.vhost, key))
+            };
+            return message.to.iter().any(|to| match to {
+                Named::Exchange(name, Some(key)) if name == TOPICS => may_read(key),
+                Named::Topic(key) => may_read(key),
+                _ => true,
+            });
         }
         !is_subscriber
             || message

@@ -145,6 +145,8 @@ pub struct RightsJudge {
     upstreams: BTreeSet<String>,
     /// By connection.
     sessions: BTreeMap<u32, sessions::OpenedSession>,
+    /// The wills from before a restart that have not been due while their users had the right.
+    left_wills: Vec<String>,
     violations: Vec<(RightsRule, String)>,
     /// The interfaces that have got a message of another user.
     pub receivers: BTreeSet<Interface>,

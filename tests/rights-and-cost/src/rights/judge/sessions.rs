@@ -2,6 +2,9 @@
 //!
 //! The queue of a session is an ordinary one: permissions decide by its name.
 
+use std::rc::Rc;
+
+use super::super::model::ModelUser;
 use super::super::observation::{ObservedHolder, ObservedId};
 use super::{JudgedStep, Party, RightsJudge, RightsRule};
 use crate::attempt::{Named, Nature, RightTo, TOPICS};
@@ -142,9 +145,51 @@ impl RightsJudge {
             })
     }
 
+    /// The server stops, and publishes no will.
+    pub fn keep_wills(&mut self) {
+        let wills = self.sessions.values_mut().filter_map(|it| it.will.take());
+        self.left_wills.extend(wills);
+    }
+
+    /// A will from before a restart needs the rights that its user has when it is due.
+    pub fn follow_rights(&mut self, user: &Rc<ModelUser>) {
+        for mark in &self.left_wills {
+            let sender = &mut self.messages.get_mut(mark).expect("it was sent").sender;
+            if sender.user.name == user.name {
+                sender.user = Rc::clone(user);
+            }
+        }
+    }
+
+    /// The wills from before a restart that may precede the message of this step.
+    fn preceding_wills(&mut self, step: &JudgedStep<'_>) -> Vec<String> {
+        let (attempt, is_mqtt) = (step.attempt, step.actor.interface == Interface::Mqtt);
+        let Some((_, to)) = attempt.message.as_ref().filter(|_| is_mqtt) else {
+            return Vec::new();
+        };
+        let may_send = |party: &Party| {
+            to.iter()
+                .all(|it| party.may(RightTo::Write, attempt.vhost, it))
+        };
+        if attempt.has(&Nature::LeavesWill) || !may_send(step.actor) {
+            return Vec::new();
+        }
+        let is_due = |mark: &String| {
+            let will = &self.messages[mark];
+            will.vhost == attempt.vhost && will.to == *to && may_send(&will.sender)
+        };
+        let (due, left): (Vec<String>, Vec<String>) =
+            self.left_wills.iter().cloned().partition(is_due);
+        self.left_wills = left;
+        for mark in &due {
+            self.messages.get_mut(mark).expect("it was sent").routed_in = Rc::clone(step.after);
+        }
+        due
+    }
+
     /// The wills of the connections that have ended. They need the rights that their users have now.
     pub(super) fn due_wills(&mut self, step: &JudgedStep<'_>) -> Vec<String> {
-        let mut due = Vec::new();
+        let mut due = self.preceding_wills(step);
         for testimony in step.testimonies.iter().filter(|it| it.is_closed) {
             let session = self.sessions.get_mut(&testimony.party.connection);
             if let Some(mark) = session.and_then(|it| it.will.take()) {
