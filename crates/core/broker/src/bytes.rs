@@ -1,6 +1,8 @@
 //! Binary encoding: LEB128 numbers and length-prefixed byte strings. Every log entry and checkpoint
 //! of this crate is written and read with it.
 
+const NUMBER_BYTES_MAX: usize = u64::BITS.div_ceil(7) as usize;
+
 /// Bytes that cannot be decoded. They come from our own disk and have passed a checksum, so this
 /// means a bug or a newer format version, never an error of a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,7 +64,9 @@ impl ByteWriter for Vec<u8> {
 
     fn put_bytes(&mut self, value: &[u8]) {
         self.put_number(value.len() as u64);
-        self.extend_from_slice(value);
+        if !value.is_empty() {
+            self.extend_from_slice(value);
+        }
     }
 }
 
@@ -126,16 +130,18 @@ impl<'a> ByteReader<'a> {
     #[inline(never)]
     fn long_number(&mut self) -> Result<u64, Undecodable> {
         let mut value = 0u64;
-        for shift in (0..64).step_by(7) {
-            let byte = self.u8()?;
-            value |= u64::from(byte & 0x7f) << shift;
+        for at in 0..NUMBER_BYTES_MAX {
+            let byte = *self.rest.get(at).ok_or(Undecodable("end of bytes"))?;
+            value |= u64::from(byte & 0x7f) << (7 * at);
             if byte & 0x80 == 0 {
+                self.rest = &self.rest[at + 1..];
                 return Ok(value);
             }
         }
         Err(Undecodable("number"))
     }
 
+    #[inline(always)]
     pub fn u32(&mut self) -> Result<u32, Undecodable> {
         u32::try_from(self.number()?).map_err(|_| Undecodable("u32"))
     }
@@ -163,8 +169,12 @@ impl<'a> ByteReader<'a> {
         self.take(usize::try_from(length).map_err(|_| Undecodable("length"))?)
     }
 
+    #[inline]
     pub fn str(&mut self) -> Result<&'a str, Undecodable> {
-        std::str::from_utf8(self.bytes()?).map_err(|_| Undecodable("text"))
+        match self.bytes()? {
+            [] => Ok(""),
+            bytes => std::str::from_utf8(bytes).map_err(|_| Undecodable("text")),
+        }
     }
 
     pub fn option<T>(

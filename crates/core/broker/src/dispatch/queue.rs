@@ -335,6 +335,7 @@ impl QueueDispatch {
     }
 
     /// Returns the previous state.
+    #[inline(always)]
     pub fn set_outstanding(
         &mut self,
         position: Position,

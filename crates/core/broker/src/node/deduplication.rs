@@ -59,7 +59,7 @@ impl MessageKeys {
 }
 
 impl Node {
-    fn has_key_windows(&self) -> bool {
+    pub(super) fn has_key_windows(&self) -> bool {
         let mut shards = self.shards.values();
         shards.any(|shard| shard.state.has_key_windows())
     }

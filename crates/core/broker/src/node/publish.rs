@@ -37,7 +37,7 @@ impl Node {
         let again = self.is_duplicate(producer.as_ref())
             || context.branch().is_some_and(|branch| branch.is_repeated());
         // The first step, so that a duplicate is confirmed even if its queue is full.
-        let mut found = match again {
+        let mut found = match again || !self.has_key_windows() {
             true => MessageKeys::default(),
             false => self.drop_duplicates(copies, context),
         };
