@@ -22,13 +22,26 @@ fn was_last_run_by_it(data_dir: &Path) -> bool {
     has("node") && !has("log/synced") && (has("changes.log") || has("member"))
 }
 
+/// Removes the mark when it is dropped, unless the log has been opened. So a refused start changes nothing.
+#[must_use]
+pub struct ProvisionalMark<'a>(&'a Path);
+
+impl Drop for ProvisionalMark<'_> {
+    fn drop(&mut self) {
+        if was_last_run_by_it(self.0) {
+            // A mark that stays says the same as the other files.
+            let _ = std::fs::remove_file(self.0.join(MARK));
+        }
+    }
+}
+
 /// Must be called before the log is opened, which ends the evidence.
-pub fn write_mark(data_dir: &Path) -> io::Result<()> {
+pub fn write_mark(data_dir: &Path) -> io::Result<ProvisionalMark<'_>> {
     if was_last_run_by_it(data_dir) {
         File::create(data_dir.join(MARK))?.sync_all()?;
         File::open(data_dir)?.sync_all()?;
     }
-    Ok(())
+    Ok(ProvisionalMark(data_dir))
 }
 
 impl ServerConfig {
@@ -86,8 +99,11 @@ mod tests {
         ] {
             let dir = directory(files);
             assert_eq!(dialect(dir.path(), ""), expected, "{files}");
-            write_mark(dir.path()).unwrap();
+            drop(write_mark(dir.path()).unwrap());
+            assert!(!dir.path().join(MARK).exists());
+            let mark = write_mark(dir.path()).unwrap();
             fs::write(dir.path().join("log/synced"), "").unwrap();
+            drop(mark);
             assert_eq!(dialect(dir.path(), ""), expected, "{files}");
         }
     }

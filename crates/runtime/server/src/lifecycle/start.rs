@@ -140,7 +140,8 @@ impl Server {
             disk,
             unlocked,
         } = lock;
-        if let Err(error) = config::earlier_dialect::write_mark(&config.data_dir.0) {
+        let dialect_mark = config::earlier_dialect::write_mark(&config.data_dir.0);
+        if let Err(error) = &dialect_mark {
             tracing::warn!(
                 "cannot note that the data comes from e13c1b2e, so set listeners.stomp_dialect: {error}"
             );
