@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
+use broker::id::NamespaceId;
 use broker::limits_met::{Limit, LimitedParty};
 use broker::topology::Topology;
 use config::{BrokerConfig, HttpConfig, ListenerName, ServerConfig, TlsMode};
@@ -102,9 +103,21 @@ impl ApiNode {
 
     /// Counts and logs the limit that a request has met, if any. Must be called where an error becomes a response.
     pub fn count(&self, limit: Option<Limit>, user: Option<&ApiUser>, peer: &HttpPeer) {
+        self.count_in(None, limit, user, peer);
+    }
+
+    /// [`ApiNode::count`] for a request whose virtual host may be known.
+    pub fn count_in(
+        &self,
+        namespace: Option<NamespaceId>,
+        limit: Option<Limit>,
+        user: Option<&ApiUser>,
+        peer: &HttpPeer,
+    ) {
         if let Some(limit) = limit {
             let party = user.map(|it| LimitedParty::user(it.identity.id()));
             let party = party.unwrap_or_default().about(&peer.remote.to_string());
+            let party = LimitedParty { namespace, ..party };
             self.control.handle.limit_met_by(limit, party);
         }
     }

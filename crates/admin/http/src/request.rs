@@ -155,7 +155,10 @@ impl RequestHead {
 impl ApiRequest {
     /// See [`ApiNode::count`].
     pub fn count(&self, limit: Option<Limit>) {
-        self.node.count(limit, Some(&self.user), &self.head.peer);
+        let vhost = self.head.path("vhost");
+        let namespace = vhost.and_then(|name| Some(self.topology.namespace(name)?.id));
+        self.node
+            .count_in(namespace, limit, Some(&self.user), &self.head.peer);
     }
 
     /// A variable part of the path. Its name must be in the route.

@@ -34,8 +34,8 @@ impl StreamConnection {
         stream: &str,
         scope: &mut StreamScope<'_, '_>,
     ) -> Result<(), StreamCode> {
-        // RabbitMQ's clients expect this during a disk alarm.
-        if scope.shell.alarms(scope.cx).disk {
+        // RabbitMQ's clients expect this during a disk alarm. In a full virtual host, the first Publish waits instead.
+        if scope.shell.server_alarms().disk {
             return Err(StreamCode::PRECONDITION_FAILED);
         }
         let found = self.permitted_stream(StreamUse::Publish, stream, scope);

@@ -200,6 +200,10 @@ impl StreamConnection {
         if self.reserved_bytes > 0 {
             None
         } else if scope.shell.alarms(scope.cx).any() {
+            let topology = scope.cx.topology;
+            if topology.is_full(scope.cx.names.namespace()) {
+                topology.limit_met(self.session, Limit::STORED_BYTES);
+            }
             Some(StreamWait::Alarm)
         } else if self.unconfirmed.is_full(&shared.settings) {
             Some(StreamWait::FewerConfirms)

@@ -262,6 +262,7 @@ fn delayed_messages_fill_a_virtual_host_also_after_a_restart_until_they_are_canc
     let message = r#"{"routing_key":"q","properties":{},"payload":"","payload_encoding":"string"}"#;
     let refused = call(api, GUEST, "POST", "/exchanges/shop/later/publish", message);
     assert!(refused.status == 503 && refused.body.contains("max-stored-bytes"));
+    server.says("user=\"guest\" vhost=\"shop\"");
     drop(server);
     let (server, api) = start(dir);
     await_full(true);

@@ -7,6 +7,7 @@
 //! [`recall`] a timed one. A [`reply`] is also pushed to the producer that waits for it.
 
 pub(crate) mod batch;
+pub(crate) mod blocking;
 pub(crate) mod message;
 pub(crate) mod mirrored;
 pub(crate) mod recall;

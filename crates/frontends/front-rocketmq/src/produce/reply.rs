@@ -162,7 +162,12 @@ impl RocketmqProducer {
             scope.cx.now,
             &mut native,
         );
-        if encoded.is_ok() && !scope.alarms.any() {
+        let blocked = super::blocking::blocked_error(scope);
+        if let Some(refused) = &blocked {
+            let session = draft.responder.session;
+            scope.cx.count_error(session, refused.limit.as_deref());
+        }
+        if encoded.is_ok() && blocked.is_none() {
             self.store(
                 &draft.store_target(DeliveryTime::Now),
                 Some(token),

@@ -8,20 +8,19 @@ use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::id::{MessageRef, PartitionId, Position};
 use broker::limits_met::Limit;
 use broker::record::Envelope;
-use broker::refusal::Refusal;
 use declarations::forbidden::Forbidden;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::language::StoredLanguage;
 use formats::partition::tag_hash;
 use formats::rocketmq::body::body_range;
-use gateway::frontend::Alarms;
 use gateway::guard::{Exception, SendPermit};
 use remoting::ResponseCode;
 use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
 
+use super::blocking::blocked_error;
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::recall::RecallHandle;
 use super::send_target::{SendTarget, is_batch};
@@ -70,7 +69,7 @@ impl RocketmqProducer {
         }
         // A retry finishes the consumption of a message, so it is allowed during an alarm.
         if !header.topic.starts_with(topic::RETRY_PREFIX)
-            && let Some(refused) = alarm_error(scope.alarms)
+            && let Some(refused) = blocked_error(scope)
         {
             return Err(refused.into());
         }
@@ -364,14 +363,4 @@ pub fn check_size(
         });
     }
     Ok(())
-}
-
-/// Why sends are refused during an alarm; producers retry with another broker.
-pub(crate) fn alarm_error(alarms: Alarms) -> Option<RocketmqError> {
-    if alarms.disk {
-        return Some((&Refusal::DiskFull).into());
-    }
-    let remark = "[PC_SYNCHRONIZED]broker busy, start flow control for a while";
-    let busy = || RocketmqError::new(ResponseCode::SystemBusy, remark);
-    alarms.memory.then(busy)
 }

@@ -20,8 +20,8 @@ use super::ToolRequest;
 use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::produce::RocketmqProducer;
+use crate::produce::blocking::blocked_error;
 use crate::produce::message::SystemProperties;
-use crate::produce::send::alarm_error;
 use crate::produce::storing::MessageDraft;
 
 /// What a half message gets when it is stored, checked and given up.
@@ -130,7 +130,7 @@ pub fn resume_found(
         .properties()
         .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
     let permit = scope.caller.rights().permit_topic_send(target, scope.cx)?;
-    if let Some(refused) = alarm_error(scope.alarms) {
+    if let Some(refused) = blocked_error(scope) {
         return Err(refused.into());
     }
     let TopicLookup::Topic(address, _) = topic::find(names, target) else {

@@ -54,7 +54,7 @@ impl ShellState {
         }
     }
 
-    /// For announcements. They do not say whether a connection may publish.
+    /// The alarms of the whole server. They do not say whether a connection may publish.
     pub fn server_alarms(&self) -> Alarms {
         self.alarms
     }

@@ -3,16 +3,14 @@
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::topology::{NamespaceSpec, TopologyChange};
-use gateway::frontend::Alarms;
+use gateway::frontend::{Alarms, Protocol, StompDialect};
 use testbed::harness::GatewayHarness;
 
 use super::expected::{DuringAlarm, Expected};
 use super::scene::{self, BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
-const DISK_ALARM: Alarms = Alarms {
-    memory: false,
-    disk: true,
-};
+const REFUSED: &str = "ServiceNotAvailable \"service not available now: \
+                       the virtual host has reached max-stored-bytes\"";
 
 fn limit(world: &mut GatewayHarness, vhost: &str, bytes: u64) {
     world.change(TopologyChange::SetNamespace(NamespaceSpec {
@@ -48,7 +46,7 @@ fn blocked_send(
     [during, (answer, bystander.poll(world).contains("urgent"))]
 }
 
-/// A client cannot tell the limit from the disk alarm.
+/// The limit acts like the disk alarm, but a refusal names it, and a new publisher of a stream waits.
 pub fn full_vhost(wire: Wire, row: &Expected) {
     let large = "x".repeat(3_000);
     let [mut alarmed, mut scene] = [u64::MAX, 3_000].map(|bytes| {
@@ -60,8 +58,15 @@ pub fn full_vhost(wire: Wire, row: &Expected) {
         assert_ne!(scene.bystander.poll(&mut scene.world), "");
         scene
     });
-    alarmed.world.alarm(DISK_ALARM);
-    let expected = blocked_send(&mut alarmed, row, |world| world.alarm(Alarms::NONE));
+    let (is_stream, is_refused) = (wire.0 == Protocol::Stream, wire.0 == Protocol::Rocketmq);
+    alarmed.world.alarm(Alarms {
+        memory: is_stream,
+        disk: !is_stream,
+    });
+    let mut expected = blocked_send(&mut alarmed, row, |world| world.alarm(Alarms::NONE));
+    if is_refused {
+        expected[0].0 = REFUSED.to_owned();
+    }
 
     let met = scene.world.topology().limits_met().report();
     let met = Vec::from_iter(
@@ -97,4 +102,24 @@ pub fn full_neighbour(wire: Wire, row: &Expected) {
     limit(&mut scene.world, "/", 1);
     scene.seen();
     round_trip(&mut scene.world, &mut *scene.subject, SUBJECT, "free");
+}
+
+#[test]
+fn a_send_to_a_full_virtual_host_counts_for_its_user() {
+    for protocol in [Protocol::Rocketmq, Protocol::Stream] {
+        let mut scene = Scene::new((protocol, StompDialect::default()));
+        limit(&mut scene.world, "/", 0);
+        scene.subject.produce(&mut scene.world, BYSTANDER, "late");
+        let met = scene.world.topology().limits_met().report();
+        let met = met.iter().map(|it| {
+            let user = it.party.user.as_deref();
+            (it.limit, it.times, user, it.party.namespace)
+        });
+        let own = Some(NamespaceId::DEFAULT);
+        assert_eq!(
+            Vec::from_iter(met),
+            [(Limit::STORED_BYTES, 2, Some(SUBJECT), own)],
+            "{protocol:?}"
+        );
+    }
 }
