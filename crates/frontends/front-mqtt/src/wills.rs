@@ -19,6 +19,7 @@ use broker::bytes::{ByteReader, ByteWriter};
 use broker::command_batch::{IfDeleted, PublishCommand, PublishExtras, WillChange};
 use broker::event::{CommandAnswer, Event};
 use broker::id::{NamespaceId, QueueId, SessionId};
+use broker::limits_met::Limit;
 use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
@@ -266,10 +267,16 @@ impl MqttScope<'_, '_> {
     pub fn store_will(
         &mut self,
         session: SessionId,
-        (namespace, client_id): &MqttClientKey,
+        client: &MqttClientKey,
         user: Option<&User>,
         will: &LastWill,
     ) {
+        let (namespace, client_id) = client;
+        // Logins are not blocked, so their wills need a bound. The connection still has this one.
+        if self.cx.topology.has_used_margin(*namespace) {
+            self.cx.topology.limit_met(session, Limit::STORED_BYTES);
+            return self.discard_will(session, client);
+        }
         let key = WillAuthor::note_key(user);
         let mut envelope = Envelope::new(StoredLanguage::Note.id(), "", key, self.cx.now);
         envelope.namespace = *namespace;

@@ -8,6 +8,8 @@
 //! Until a lead has [counted](super::unqueued_sizes) the delayed messages, those that are left may belong to any
 //! namespace. One that they could fill may only grow by a small part of its limit.
 //!
+//! Copies that consumers ask for are still stored in a full namespace, until it has used its *margin* above the limit.
+//!
 //! Caveat: what has been read from the publishers is still stored, so a namespace exceeds its limit by that much.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -47,6 +49,7 @@ pub(super) struct StorageLimits {
 #[derive(Default)]
 struct LimitedStorage {
     bytes_max: u64,
+    margin_bytes: u64,
     /// The part of the limit that is kept free for uncounted messages.
     reserved_bytes: u64,
     /// The first measurement of the running count.
@@ -68,6 +71,24 @@ impl LimitedStorage {
 
     fn may_be_full(&self) -> bool {
         self.measured_bytes.saturating_add(self.arrived_bytes) >= self.usable_bytes()
+    }
+
+    fn margin_end(&self) -> u64 {
+        self.usable_bytes().saturating_add(self.margin_bytes)
+    }
+
+    fn has_used_margin(&self) -> bool {
+        self.measured_bytes >= self.margin_end()
+    }
+
+    /// Whether the arrivals may have reached the limit, or the end of the margin.
+    fn may_have_crossed(&self) -> bool {
+        if self.is_full() {
+            let estimate = self.measured_bytes.saturating_add(self.arrived_bytes);
+            !self.has_used_margin() && estimate >= self.margin_end()
+        } else {
+            self.may_be_full()
+        }
     }
 
     fn measured(&mut self, bytes: u64, uncounted_bytes: u64) {
@@ -106,8 +127,8 @@ impl StorageLimits {
         };
         self.has_changed = true;
         it.arrived_bytes = it.arrived_bytes.saturating_add(bytes);
-        let is_urgent = !it.is_full() && it.arrived_bytes >= it.bytes_max / URGENT_DIVISOR;
-        if is_urgent && it.may_be_full() && it.begins_to_wait() {
+        let is_urgent = it.arrived_bytes >= it.bytes_max / URGENT_DIVISOR;
+        if is_urgent && it.may_have_crossed() && it.begins_to_wait() {
             self.waiting.push_back(id);
         }
     }
@@ -146,17 +167,19 @@ impl Node {
     pub(super) fn follow_storage_limit(&mut self, id: NamespaceId) {
         let namespace = self.visible.namespace_by_id(id).filter(|it| it.is_open());
         let limits = &mut self.storage_limits;
-        let Some(bytes_max) = namespace.and_then(|it| it.spec.stored_bytes_max) else {
+        let bounds = namespace.and_then(|it| it.spec.stored_bytes_max.zip(it.spec.margin_bytes()));
+        let Some((bytes_max, margin_bytes)) = bounds else {
             limits.limited.remove(&id);
             if !limits.is_used() {
                 self.unqueued = UnqueuedSizes::default();
             }
+            self.visible.set_margin_used(id, false);
             return self.set_full(id, false);
         };
         self.unqueued
             .turn_on(&self.shards[ShardId::LOG].state, self.visible.work());
         let it = limits.limited.entry(id).or_default();
-        it.bytes_max = bytes_max;
+        (it.bytes_max, it.margin_bytes) = (bytes_max, margin_bytes);
         if it.begins_to_wait() {
             limits.waiting.push_back(id);
         }
@@ -240,6 +263,8 @@ impl Node {
             if let Some(it) = self.storage_limits.limited.get_mut(&walk.namespace) {
                 it.measured(walk.bytes, self.unqueued.uncounted_bytes());
                 let is_full = it.is_full();
+                self.visible
+                    .set_margin_used(walk.namespace, it.has_used_margin());
                 // The walk may have missed what arrived meanwhile, and the count ends without a log entry.
                 self.storage_limits.has_changed |= it.arrived_bytes > 0 || it.reserved_bytes > 0;
                 self.set_full(walk.namespace, is_full);

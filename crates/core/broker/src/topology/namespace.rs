@@ -20,6 +20,10 @@ use crate::id::{AddressId, ConsumerGroupId, NamespaceId, QueueId};
 use crate::node::MACHINE_VERSION_FIFTH;
 use crate::refusal::{Refusal, ResourceKind};
 
+/// The [margin](NamespaceSpec::margin_bytes) is this part of the limit of stored bytes.
+const MARGIN_DIVISOR: u64 = 8;
+const MARGIN_BYTES_MIN: u64 = 1 << 20;
+
 /// The declaration of a namespace.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NamespaceSpec {
@@ -70,6 +74,14 @@ enum NamespaceState {
     /// It was deleted: its name is free, and nothing in it can be found or created. Its objects are
     /// removed in slices.
     Closed,
+}
+
+impl NamespaceSpec {
+    /// What consumers and logins may add to a [full](Topology::is_full) namespace. `None` without a limit.
+    pub fn margin_bytes(&self) -> Option<u64> {
+        let margin = |max: u64| (max / MARGIN_DIVISOR).max(MARGIN_BYTES_MIN);
+        self.stored_bytes_max.map(margin)
+    }
 }
 
 impl Namespace {
@@ -197,6 +209,24 @@ impl Topology {
             full.insert(id);
         } else {
             full.remove(&id);
+        }
+    }
+
+    /// Whether a namespace exceeds its limit by its [margin](NamespaceSpec::margin_bytes). Only a leader knows it.
+    #[inline]
+    pub fn has_used_margin(&self, id: NamespaceId) -> bool {
+        self.used_margins.contains(&id)
+    }
+
+    pub(crate) fn set_margin_used(&mut self, id: NamespaceId, is_used: bool) {
+        if self.has_used_margin(id) == is_used {
+            return;
+        }
+        let used = Arc::make_mut(&mut self.used_margins);
+        if is_used {
+            used.insert(id);
+        } else {
+            used.remove(&id);
         }
     }
 

@@ -1,5 +1,7 @@
 //! Wills, their delay, and a new lead.
 
+use broker::id::NamespaceId;
+use broker::topology::{NamespaceSpec, TopologyChange};
 use gateway::frontend::Alarms;
 use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttWill, Qos};
 use testbed::harness::GatewayHarness;
@@ -212,4 +214,31 @@ fn a_will_of_the_last_lead_precedes_a_newer_message_on_its_topic() {
     MqttPeer::connect(node, lasting("delayed"));
     node.advance_time(60_000);
     assert_eq!([reader.read(node), node.holders("waiting-wills")], ["", ""]);
+}
+
+#[test]
+fn beyond_the_margin_of_a_full_virtual_host_a_will_stays_in_its_connection() {
+    let node = &mut harness();
+    let mut reader = watcher(node);
+    let limit = |node: &mut GatewayHarness, stored_bytes_max| {
+        node.change(TopologyChange::SetNamespace(NamespaceSpec {
+            stored_bytes_max,
+            ..NamespaceSpec::new("/")
+        }));
+    };
+    limit(node, Some(0));
+    let payload = vec![0; 60_000];
+    let mut large = with_will(clean(""), &[]);
+    large.will.as_mut().unwrap().payload = &payload;
+    let before = node.logged_records();
+    for id in (0..30).map(|number| format!("device-{number}")) {
+        let client_id = &*id;
+        MqttPeer::open(node, MqttConnect { client_id, ..large });
+    }
+    assert!(node.topology().has_used_margin(NamespaceId::DEFAULT));
+    assert_eq!(node.logged_records() - before, 18);
+    let late = MqttPeer::open(node, with_will(clean("late"), &[]));
+    limit(node, None);
+    node.disconnect(late.session);
+    assert_eq!(reader.read(node), WILL);
 }

@@ -34,10 +34,14 @@ impl ConnectionParts {
                 self.producer.count_confirmed(batch.len(), scope);
                 batch::sent_batch(responder, &batch, message, scope);
             }
-            RequestContinuation::SentBack => match scope.shared.check_sent_back(message) {
-                Ok(()) => responder.done(scope.cx),
-                Err(refused) => responder.refuse(&refused, scope.cx),
-            },
+            RequestContinuation::SentBack(copy) => {
+                // The broker counts it from now on.
+                drop(copy);
+                match scope.shared.check_sent_back(message) {
+                    Ok(()) => responder.done(scope.cx),
+                    Err(refused) => responder.refuse(&refused, scope.cx),
+                }
+            }
             // The others do not publish.
             RequestContinuation::Pull(_)
             | RequestContinuation::Pop(_)
@@ -65,7 +69,7 @@ impl ConnectionParts {
         match continuation {
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)
-            | RequestContinuation::SentBack
+            | RequestContinuation::SentBack(_)
             | RequestContinuation::DeadLetter(..)
             | RequestContinuation::Pull(_) => {
                 if let Err(refusal) = result {
@@ -141,7 +145,7 @@ impl ConnectionParts {
             | RequestContinuation::Direct(_)
             | RequestContinuation::SendBack(_)
             | RequestContinuation::Recall(_)
-            | RequestContinuation::SentBack
+            | RequestContinuation::SentBack(_)
             | RequestContinuation::View(_)
             | RequestContinuation::Query(_) => {}
         }

@@ -34,6 +34,7 @@ use crate::consume::locks::QueueLocks;
 use crate::consume::queue_readers::QueueReaders;
 use crate::consume::reset::OffsetResets;
 use crate::consume::take_over::RecentTakeOver;
+use crate::produce::blocking::UnstoredCopies;
 use crate::registry::BrokerRegistry;
 use crate::settings::RocketmqSettings;
 use crate::soft_state::SoftState;
@@ -72,6 +73,7 @@ pub(crate) struct RocketmqCoordinator {
     pub locks: QueueLocks,
     pub readers: QueueReaders,
     pub halves: HalfMessages,
+    pub unstored_copies: UnstoredCopies,
     pub queries: QueryReaders,
     pub tools: ToolState,
     pub soft_state: SoftState,
@@ -115,6 +117,7 @@ impl RocketmqCoordinator {
             locks: QueueLocks::default(),
             readers: QueueReaders::default(),
             halves: HalfMessages::default(),
+            unstored_copies: UnstoredCopies::default(),
             queries: QueryReaders::default(),
             tools: ToolState::default(),
             soft_state: SoftState::default(),

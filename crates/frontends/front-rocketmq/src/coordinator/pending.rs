@@ -20,7 +20,7 @@ use crate::clients::consumer_info;
 use crate::connection::Responder;
 use crate::consume::pop::PopContinuation;
 use crate::consume::{offset, pull, reset};
-use crate::produce::{batch, retry, send};
+use crate::produce::{batch, blocking, retry, send};
 use crate::tools::ToolRequest;
 use crate::transaction::{TRANSACTION_SESSION, TransactionTask};
 
@@ -59,7 +59,7 @@ pub enum RequestContinuation {
     Direct(Box<consumer_info::DirectConsume>),
     SendBack(Box<retry::SendBack>),
     /// A message sent back for a retry is being stored.
-    SentBack,
+    SentBack(Option<blocking::UnstoredCopy>),
     /// A dead letter of this group is being read at this position.
     DeadLetter(Box<str>, Position),
     /// The recall of the message with this unique key is being stored.
@@ -391,7 +391,7 @@ mod tests {
         let mut pending = PendingRequests::default();
         let (one, two) = (responder(SessionId(1)), responder(SessionId(2)));
         let add = |responder, pending: &mut PendingRequests| {
-            pending.add(responder, RequestContinuation::SentBack)
+            pending.add(responder, RequestContinuation::SentBack(None))
         };
         let first = add(one, &mut pending).unwrap();
         (1..IN_FLIGHT_MAX).for_each(|_| assert!(add(one, &mut pending).is_ok()));
@@ -412,7 +412,7 @@ mod tests {
         let task = TransactionTask::Decide {
             position: Position(7),
         };
-        let sent = pending.add(responder, RequestContinuation::SentBack);
+        let sent = pending.add(responder, RequestContinuation::SentBack(None));
         let decided = pending.add(responder, SharedContinuation::Transaction(task));
         pending.close(SessionId(1));
         assert!(pending.take(sent.unwrap()).is_none());
@@ -427,7 +427,7 @@ mod tests {
             pending.set_user(session, &user.into());
             let add = || {
                 pending
-                    .add(responder(session), RequestContinuation::SentBack)
+                    .add(responder(session), RequestContinuation::SentBack(None))
                     .ok()
             };
             Vec::from_iter(std::iter::from_fn(add))

@@ -1,4 +1,12 @@
 //! Why no message can be stored now. Producers are refused instead of blocked, and retry with another broker.
+//!
+//! A retry or a dead letter finishes the consumption of a message, so it is stored during an alarm. In a full virtual
+//! host it is stored until the [margin](broker::topology::NamespaceSpec::margin_bytes) is used. After a refusal, the
+//! consumer still has the message, and tries again.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use broker::limits_met::Limit;
 use broker::refusal::Refusal;
@@ -6,6 +14,58 @@ use declarations::rocketmq::error::RocketmqError;
 use remoting::ResponseCode;
 
 use crate::connection::RocketmqScope;
+
+/// The bytes of the copies that consumers have asked for, and that are not stored yet. The broker counts only stored
+/// messages, and a request of 200 bytes copies a whole message.
+#[derive(Default)]
+pub struct UnstoredCopies(Arc<AtomicU64>);
+
+/// Counts in [`UnstoredCopies`] until it is dropped.
+#[derive(Debug)]
+pub struct UnstoredCopy {
+    bytes: u64,
+    sum: Arc<AtomicU64>,
+}
+
+impl Drop for UnstoredCopy {
+    fn drop(&mut self) {
+        self.sum.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+/// The refusal of a retry or a dead letter.
+pub fn margin_error(scope: &RocketmqScope<'_, '_>) -> Option<RocketmqError> {
+    let namespace = scope.cx.names.namespace();
+    scope
+        .cx
+        .topology
+        .has_used_margin(namespace)
+        .then(full_vhost)
+}
+
+/// Admits the copy of a message that is sent back. `None` in a virtual host without a limit.
+pub fn admit_copy(
+    bytes: usize,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<Option<UnstoredCopy>, RocketmqError> {
+    let namespace = scope
+        .cx
+        .topology
+        .namespace_by_id(scope.cx.names.namespace());
+    let Some(margin_bytes) = namespace.and_then(|it| it.spec.margin_bytes()) else {
+        return Ok(None);
+    };
+    if let Some(refused) = margin_error(scope) {
+        return Err(refused);
+    }
+    let (sum, bytes) = (Arc::clone(&scope.shared.unstored_copies.0), bytes as u64);
+    if sum.load(Relaxed) >= margin_bytes {
+        let remark = "too many retries at once for the max-stored-bytes of the virtual host";
+        return Err(RocketmqError::new(ResponseCode::SystemBusy, remark).at(Limit::STORED_BYTES));
+    }
+    sum.fetch_add(bytes, Relaxed);
+    Ok(Some(UnstoredCopy { bytes, sum }))
+}
 
 /// The refusal of a send during an alarm, in a full virtual host, or behind an overfull backlog.
 #[inline]

@@ -21,6 +21,7 @@ use remoting::message::RemotingRecord as Stored;
 use remoting::message::properties::{RemotingProperties, append, name};
 
 use super::RocketmqProducer;
+use super::blocking::admit_copy;
 use super::message::{DeliveryTime, SystemProperties, delay_ms};
 use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
@@ -117,6 +118,7 @@ impl RocketmqProducer {
         let gone = || unreadable(send_back.message.as_u64() as i64);
         let records = scope.cx.records;
         let bytes = records.record(send_back.message).ok_or_else(gone)?;
+        let copy = admit_copy(bytes.len(), scope)?;
         let record = Record::decode(bytes).map_err(|_| gone())?;
         // In the form that its consumer got, also for messages of other protocols.
         let location = RocketmqLocation {
@@ -197,10 +199,10 @@ impl RocketmqProducer {
             due,
             origin: Some(send_back.message),
         };
-        let token = if responder.oneway {
+        let token = if responder.oneway && copy.is_none() {
             None
         } else {
-            let continuation = RequestContinuation::SentBack;
+            let continuation = RequestContinuation::SentBack(copy);
             Some(scope.shared.pending.add(responder, continuation)?)
         };
         self.store(&store_target, token, &native, scope);

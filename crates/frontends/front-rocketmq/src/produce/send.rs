@@ -20,7 +20,7 @@ use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
 
-use super::blocking::blocked_error;
+use super::blocking::{blocked_error, margin_error};
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::recall::RecallHandle;
 use super::send_target::{SendTarget, is_batch};
@@ -67,10 +67,12 @@ impl RocketmqProducer {
         if scope.caller.identity.is_grpc {
             header.queue_id = grpc::choose_queue(request, &header.topic, scope)?;
         }
-        // A retry finishes the consumption of a message, so it is allowed during an alarm.
-        if !header.topic.starts_with(topic::RETRY_PREFIX)
-            && let Some(refused) = blocked_error(scope)
-        {
+        let refused = if header.topic.starts_with(topic::RETRY_PREFIX) {
+            margin_error(scope)
+        } else {
+            blocked_error(scope)
+        };
+        if let Some(refused) = refused {
             return Err(refused.into());
         }
         let target =
