@@ -151,6 +151,16 @@ impl MemoryHolder {
         fits.then_some(()).ok_or(MemoryShortage)
     }
 
+    /// Whether it could store `bytes` more if it also had `unowned_bytes`, which are charged to no user.
+    pub fn admits_beside(&self, unowned_bytes: u64, bytes: u64) -> Result<(), MemoryShortage> {
+        let kind = MemoryKind::Stored;
+        let left = self.0.account.free_bytes(kind).saturating_sub(bytes);
+        let weight = self.weight(kind).saturating_add(unowned_bytes + bytes);
+        (weight < left.saturating_mul(GROWTH_FACTOR))
+            .then_some(())
+            .ok_or(MemoryShortage)
+    }
+
     /// Whether it has twice as much as [`MemoryHolder::admits`] allows for the memory that is free.
     pub fn is_overdrawn(&self) -> bool {
         !self.is_below(MemoryKind::Connections, 2 * GROWTH_FACTOR, 0) && !self.may_use_reserve(0)
@@ -159,13 +169,17 @@ impl MemoryHolder {
     #[inline]
     fn is_below(&self, kind: MemoryKind, factor: u64, more: u64) -> bool {
         let left = self.0.account.free_bytes(kind).saturating_sub(more);
+        self.weight(kind).saturating_add(more) < left.saturating_mul(factor)
+    }
+
+    #[inline]
+    fn weight(&self, kind: MemoryKind) -> u64 {
         let mut user_bytes = self.user_bytes();
         if kind != MemoryKind::Uploads {
             // Uploads and output are slowed instead. A stalled consumer must not get its user's other clients refused.
             user_bytes = user_bytes.saturating_sub(self.0.user_bytes.passing.load(Relaxed));
         }
-        let weight = (user_bytes + self.bytes()).saturating_add(more);
-        weight < left.saturating_mul(factor)
+        user_bytes + self.bytes()
     }
 
     /// Small connections can always use a sixteenth of the limit. So clients can log in, consume and delete, even if

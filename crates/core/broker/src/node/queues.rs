@@ -90,7 +90,9 @@ impl Node {
         author: Option<&ChangeAuthor>,
         context: &mut BatchContext<'_>,
     ) {
-        for fact in facts {
+        for mut fact in facts {
+            self.planned
+                .name_payer(&mut fact, author.and_then(ChangeAuthor::paying_user));
             let trims = self.trims_of_removed_groups(&fact);
             self.void_retired_leases(&fact, context);
             if let Some(user) = author.and_then(|it| it.creator.as_ref()) {
@@ -147,7 +149,8 @@ impl Node {
     /// Decides a change for which no command waits; it is logged with the next command batch.
     pub(super) fn plan(&mut self, namespace: NamespaceId, change: &TopologyChange) {
         if let Ok(plan) = self.planned.scope(namespace).plan(change) {
-            for fact in plan.facts {
+            for mut fact in plan.facts {
+                self.planned.name_payer(&mut fact, None);
                 self.decide(&fact, None);
                 self.republisher.fact(Fact::Topology(fact));
             }

@@ -6,8 +6,9 @@
 //!
 //! Only the leader decides, and logs an eviction like any other removal. So all members and all releases agree.
 //!
-//! Caveat: the log has neither users nor ages. The names of earlier leads count in no share, and their sequences are
-//! evicted in the order of their names.
+//! Caveat: the log has neither users nor ages. The names of earlier leads count in no share of places, and their
+//! sequences are evicted in the order of their names. Their memory counts against each user who adds further names, so
+//! that a new lead gives nobody a second share of the memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,8 @@ const RECONNECT_MS: u64 = 300_000;
 const IDLE_SEQUENCES_MIN: usize = 255;
 /// So many names of a user in a stream can use the reserve of the account, so that it can go on reading.
 const RESERVED_NAMES: usize = 4;
+/// Only half of the names of earlier leads count against a user with less memory, so that it is refused last.
+const SMALL_USER_BYTES: u64 = 256 << 10;
 /// What this module needs for a name, and for a user in a stream.
 const NAME_BYTES: usize = 150;
 const USER_BYTES: u64 = 2000;
@@ -288,6 +291,10 @@ impl Node {
         (count, bytes): (usize, u64),
         cx: &mut BatchContext<'_>,
     ) -> Result<(), Refusal> {
+        let mut inherited_bytes = self.stored_memory.survey.inherited_name_bytes;
+        if holder.user_bytes() < SMALL_USER_BYTES {
+            inherited_bytes /= 2;
+        }
         let check = |names: &TrackedNames| {
             let held = names.held_by(holder.user());
             if !has_room((held, names.count), count, NAMES_MAX) {
@@ -300,15 +307,11 @@ impl Node {
                     max: held as u64,
                 });
             }
-            admit(
-                holder,
-                if held < RESERVED_NAMES {
-                    MemoryKind::Consumers
-                } else {
-                    MemoryKind::Stored
-                },
-                bytes,
-            )
+            if held < RESERVED_NAMES {
+                return admit(holder, MemoryKind::Consumers, bytes);
+            }
+            let admitted = holder.admits_beside(inherited_bytes, bytes);
+            admitted.map_err(|_| Refusal::LowMemory)
         };
         let names = self.tracked(stream, kind);
         if names.count < NAMES_MAX && check(names).is_ok() {

@@ -34,6 +34,8 @@ pub(crate) struct ObjectSize<'t> {
     pub namespace: NamespaceId,
     /// The object itself, or the target of a binding.
     pub queue: Option<&'t QueueSpec>,
+    /// The user that the log [names](super::payers).
+    pub payer: Option<&'t Arc<str>>,
 }
 
 impl StoredObject {
@@ -129,10 +131,11 @@ impl Topology {
             bytes: self.object_bytes(QUEUE_BYTES + policies, once, spec.durability),
             namespace: spec.namespace,
             queue: Some(spec),
+            payer: spec.paying_user(),
         }
     }
 
-    fn address_size(&self, id: AddressId, spec: &AddressSpec) -> ObjectSize<'static> {
+    fn address_size<'t>(&self, id: AddressId, spec: &'t AddressSpec) -> ObjectSize<'t> {
         let of_groups = spec.group_partitions.as_deref().unwrap_or_default();
         let partitions = of_groups.iter().flatten().chain(&spec.partitions);
         let names = [&spec.alternate, &spec.hash_property, &spec.delay_property];
@@ -150,10 +153,11 @@ impl Topology {
             bytes: self.object_bytes(ADDRESS_BYTES, once, spec.durability),
             namespace: spec.namespace,
             queue: None,
+            payer: spec.payer.as_ref(),
         }
     }
 
-    fn group_size(&self, id: ConsumerGroupId, spec: &ConsumerGroupSpec) -> ObjectSize<'static> {
+    fn group_size<'t>(&self, id: ConsumerGroupId, spec: &'t ConsumerGroupSpec) -> ObjectSize<'t> {
         ObjectSize {
             object: StoredObject::Group(id),
             bytes: self.object_bytes(
@@ -163,15 +167,16 @@ impl Topology {
             ),
             namespace: spec.namespace,
             queue: None,
+            payer: spec.payer.as_ref(),
         }
     }
 
-    fn binding_size(
-        &self,
+    fn binding_size<'t>(
+        &'t self,
         id: BindingId,
-        spec: &BindingSpec,
+        spec: &'t BindingSpec,
         durability: Durability,
-    ) -> ObjectSize<'_> {
+    ) -> ObjectSize<'t> {
         let source = self.address_by_id(spec.source).map(|it| &it.spec);
         let is_pattern =
             source.is_none_or(|it| matches!(it.router, Router::Pattern | Router::Partitioned));
@@ -181,6 +186,10 @@ impl Topology {
             0
         };
         let filter = spec.filter.as_ref().map_or(0, |it| it.memory_bytes());
+        let queue: Option<&QueueSpec> = match spec.target {
+            BindingTarget::Queue(id) => self.queue_by_id(id).map(|it| &it.spec),
+            BindingTarget::Address(_) => None,
+        };
         ObjectSize {
             object: StoredObject::Binding(id),
             bytes: filter
@@ -190,10 +199,8 @@ impl Topology {
                     durability,
                 ),
             namespace: source.map_or(NamespaceId::DEFAULT, |it| it.namespace),
-            queue: match spec.target {
-                BindingTarget::Queue(id) => self.queue_by_id(id).map(|it| &it.spec),
-                BindingTarget::Address(_) => None,
-            },
+            queue,
+            payer: spec.payer.as_ref().or_else(|| queue?.paying_user()),
         }
     }
 

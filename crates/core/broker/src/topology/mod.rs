@@ -57,6 +57,7 @@ mod parameter;
 mod partitions;
 mod pattern;
 mod pattern_trie;
+mod payers;
 mod permission;
 mod plan;
 mod plan_address;

@@ -77,6 +77,7 @@ stored_options! {
         73 => granted_durable,
         80 => group_partitions,
         94 => subqueues,
+        101 => payer,
     }
     QueueSpec {
         2 => auto_delete,
@@ -113,6 +114,7 @@ stored_options! {
         96 => options.pending_keeps_persistent,
         98 => options.history_ms,
         100 => options.history_bytes_max,
+        101 => payer,
     }
     PolicySpec {
         2 => targets,
@@ -144,11 +146,13 @@ stored_options! {
     BindingSpec {
         2 => filter,
         4 => arguments,
+        101 => payer,
     }
     ConsumerGroupSpec {
         2 => config,
         4 => namespace,
         18 => retirement,
+        101 => payer,
     }
     UserSpec {
         2 => password_hash,

@@ -398,6 +398,7 @@ impl TopologyScope<'_> {
             ..spec.clone()
         };
         if let Some(group) = known {
+            spec.payer.clone_from(&group.spec.payer);
             spec.unknown_options = group.spec.unknown_options.clone();
             if group.spec == spec {
                 return Ok(TopologyPlan::nothing(answer));

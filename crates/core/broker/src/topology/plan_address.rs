@@ -76,6 +76,7 @@ impl TopologyScope<'_> {
         };
         let spec = AddressSpec {
             policies: known.spec.policies.clone(),
+            payer: known.spec.payer.clone(),
             unknown_options: known.spec.unknown_options.clone(),
             ..spec
         };

@@ -119,6 +119,8 @@ pub struct AddressSpec {
     pub owner: Option<SessionId>,
     /// Arguments of the declaring front end, not interpreted by the core.
     pub arguments: Arc<[u8]>,
+    /// The user who pays for its memory, if nothing else says so. Set when a change is logged.
+    pub payer: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -147,6 +149,7 @@ impl AddressSpec {
             key_queue: None,
             owner: None,
             arguments: Arc::default(),
+            payer: None,
             unknown_options: Box::default(),
         }
     }
@@ -230,6 +233,8 @@ pub struct QueueSpec {
     pub policies: Option<Box<QueuePolicies>>,
     /// Arguments of the declaring front end, not interpreted by the core.
     pub arguments: Arc<[u8]>,
+    /// The user who pays for its memory, if nothing else says so. Set when a change is logged.
+    pub payer: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -252,6 +257,7 @@ impl QueueSpec {
             options: QueueOptions::default(),
             policies: None,
             arguments: Arc::default(),
+            payer: None,
             unknown_options: Box::default(),
         }
     }
@@ -298,6 +304,8 @@ pub struct BindingSpec {
     /// Arguments of the declaring front end, not interpreted by the core. They are part of the
     /// binding's identity.
     pub arguments: Arc<[u8]>,
+    /// The user who pays for its memory, if nothing else says so. Set when a change is logged.
+    pub payer: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -310,6 +318,7 @@ impl BindingSpec {
             key: key.into(),
             filter: None,
             arguments: Arc::default(),
+            payer: None,
             unknown_options: Box::default(),
         }
     }
@@ -325,6 +334,8 @@ pub struct ConsumerGroupSpec {
     pub config: Arc<[u8]>,
     /// Above 0 if the group is deleted and only its cursors are kept; higher for later deletions.
     pub retirement: u64,
+    /// The user who pays for its memory, if nothing else says so. Set when a change is logged.
+    pub payer: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -335,6 +346,7 @@ impl ConsumerGroupSpec {
             name: name.into(),
             config: config.into(),
             retirement: 0,
+            payer: None,
             unknown_options: Box::default(),
         }
     }

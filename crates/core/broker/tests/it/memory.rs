@@ -298,9 +298,75 @@ fn stored_objects_open_above_the_limit_and_their_deletion_makes_room() {
         TopologyChange::DeleteQueue { name: "q".into() },
     );
     test.run();
-    assert_eq!(ann.user_bytes(), 0);
+    // Its partitioned address, its group and its stream remain.
+    assert!(ann.user_bytes() < 5000);
     test.fill_queue(ANN, queue("q"), 0, "");
     assert_eq!(grow(&mut test, deep_pattern, ANN, next), Ok(()));
+}
+
+/// ANN binds to a queue of BOB.
+fn foreign_binding(test: &mut TestNode, by: SessionId, number: u64) -> Token {
+    if number == 0 {
+        change(test, BOB, TopologyChange::DeclareQueue(queue("bobs")));
+    }
+    change(test, by, bind("bobs", &format!("k.{number}")))
+}
+
+#[test]
+fn a_new_lead_charges_the_same_user_and_gives_it_no_second_share() {
+    let kinds = ["queues", "addresses", "groups", "bindings"];
+    let growths = REFUSABLE.iter().filter(|(name, _)| kinds.contains(name));
+    let foreign: (&str, Growth) = ("foreign bindings", foreign_binding);
+    for (name, growth) in growths.chain([&foreign]) {
+        let (mut test, [ann, _]) = prepared(LIMIT / 8, false);
+        let next = fill(&mut test, *growth);
+        let before = ann.user_bytes();
+        for interrupt in [TestNode::crash, TestNode::restart_cold] {
+            interrupt(&mut test);
+            account(&test).set_exact_limit(LIMIT / 8);
+            test.run();
+            let [ann, _bob] = log_in(&test);
+            assert_eq!(ann.user_bytes(), before, "{name}");
+            let refused = grow(&mut test, *growth, ANN, next);
+            assert_eq!(refused, Err(Refusal::LowMemory), "{name}");
+        }
+        let _users = log_in(&test);
+        assert_eq!(grow(&mut test, *growth, BOB, next), Ok(()), "{name}");
+    }
+}
+
+#[test]
+fn the_log_names_a_payer_only_from_the_fifth_version_on() {
+    let mut test = TestNode::new();
+    let _users = log_in(&test);
+    for (version, name, payer) in [(4, "old", None), (5, "new", Some("ann"))] {
+        test.node.set_machine_version(version);
+        for (by, count) in [(ANN, 1), (BOB, 2)] {
+            let set = TopologyChange::SetPartitions(partitioned(name, count));
+            change(&mut test, by, set);
+            test.run();
+            let names = test.node.topology().scope(test.namespace);
+            assert_eq!(names.address(name).unwrap().spec.payer.as_deref(), payer);
+        }
+    }
+}
+
+#[test]
+fn the_offsets_of_earlier_leads_leave_room_for_a_small_user() {
+    let offset: Growth = |test, by, n| store_offset(test, by, &format!("{n:0200}"), 0);
+    let (mut test, _users) = prepared(LIMIT / 4, false);
+    let mut next = fill(&mut test, offset);
+    for lead in 0..8 {
+        test.crash();
+        account(&test).set_exact_limit(LIMIT / 4);
+        test.tick(5000);
+        let _users = log_in(&test);
+        while grow(&mut test, offset, ANN, next).is_ok() {
+            next += 1;
+        }
+        let declare = REFUSABLE[0].1;
+        assert_eq!(grow(&mut test, declare, BOB, lead), Ok(()), "{lead}");
+    }
 }
 
 #[test]

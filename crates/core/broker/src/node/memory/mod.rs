@@ -18,8 +18,8 @@
 //!
 //! # Caveats
 //!
-//! The charges belong to a lead, and the log names a user only for queues and retained messages. So a new lead charges
-//! a binding to the user of its queue, and addresses and groups to their namespace alone.
+//! The charges belong to a lead. A new one charges the users that the log names. It names none for the addresses and
+//! groups from before machine version 5, or for the offsets and sequences of streams.
 
 mod backlogs;
 mod early_keys;
@@ -51,6 +51,12 @@ pub(super) struct ChangeAuthor {
     payer: Option<MemoryHolder>,
 }
 
+impl ChangeAuthor {
+    pub fn paying_user(&self) -> Option<&Arc<str>> {
+        self.payer.as_ref().map(MemoryHolder::user)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct StoredMemory {
     objects: BTreeMap<StoredObject, ObjectCharge>,
@@ -80,7 +86,7 @@ impl ObjectCharge {
     }
 }
 
-/// The broker refuses nothing for lack of memory but here.
+/// Asks the account, and gives a shortage the form of a refusal.
 pub(super) fn admit(holder: &MemoryHolder, kind: MemoryKind, bytes: u64) -> Result<(), Refusal> {
     holder.admits(kind, bytes).map_err(|_| Refusal::LowMemory)
 }
@@ -126,9 +132,7 @@ impl StoredMemory {
         let charge = match owner.filter(|owner| payer.is_none_or(|it| it.user() == owner.user())) {
             Some(owner) => owner.charge(MemoryKind::Consumers, size.bytes),
             None => {
-                let user = payer
-                    .map(MemoryHolder::user)
-                    .or_else(|| size.queue?.declared_by.as_ref());
+                let user = payer.map(MemoryHolder::user).or(size.payer);
                 self.holder(user.map_or("", |it| it), size.namespace, account)
                     .charge(MemoryKind::Stored, size.bytes)
             }

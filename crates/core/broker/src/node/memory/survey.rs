@@ -46,6 +46,8 @@ pub(in crate::node) struct MemorySurvey {
     urgent_above: [usize; 2],
     /// Timers, and the offsets and sequences of earlier leads.
     without_user: Option<MemoryCharge>,
+    /// The part of `without_user` for offsets and sequences.
+    pub inherited_name_bytes: u64,
 }
 
 #[derive(Default)]
@@ -246,6 +248,7 @@ impl Node {
         let nobody = self.planned.memory().holder("", NamespaceId::DEFAULT);
         let timer_bytes = state.timer_memory_bytes();
         survey.without_user = Some(nobody.charge(MemoryKind::Stored, timer_bytes + tracked as u64));
+        survey.inherited_name_bytes = tracked as u64;
         survey.found_bytes.clear();
         survey.volatile_messages = (survey.volatile_messages.1, 0);
         survey.next_step = now.plus(PASS_PAUSE_MS);
