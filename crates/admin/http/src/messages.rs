@@ -5,14 +5,17 @@ use api::fields;
 use api::rabbitmq::{RabbitMessage, RabbitProperties, RabbitPublished};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
+use broker::topology::Topology;
 use control::amqp_session::{AmqpFailure, AmqpSession};
 use control::rabbitmq::{arguments, message};
 use serde_json::{Map, Value, json};
 
 use super::body;
 use super::client_refusal::{check_name, refused_message};
+use super::login::ApiUser;
 use super::reply::{ApiError, ApiReply, ApiResult, EncodedList};
 use super::request::ApiRequest;
 
@@ -45,7 +48,10 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
     let headers = headers(properties)?;
     let properties = read_properties(properties, &headers)?;
     let mut session = AmqpSession::open(&request.local_user()).map_err(refused_message)?;
-    check_not_blocked(request)?;
+    let namespace = scope.map(|scope| scope.namespace());
+    if let Some((limit, text)) = lasting_block(&request.topology, namespace, &request.user) {
+        return Err(ApiError::unavailable(text).at(limit));
+    }
     session.send(&Method::ConfirmSelect { nowait: true });
     let method = Method::BasicPublish {
         exchange,
@@ -79,17 +85,26 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
 }
 
 /// These blocks can last, and a request would wait for its time-out without learning why.
-fn check_not_blocked(request: &ApiRequest) -> Result<(), ApiError> {
-    let (topology, user) = (&request.topology, request.user.identity.id());
-    if (request.scope()).is_some_and(|scope| topology.is_full(scope.namespace())) {
-        let reason = "the message is not stored: the virtual host has reached max-stored-bytes";
-        return Err(ApiError::unavailable(reason).at(Limit::STORED_BYTES));
-    }
-    if topology.blocked_publishers().users.contains(user) {
-        let reason = format!("the message is not stored: {MemoryShortage}");
-        return Err(ApiError::unavailable(reason).at(Limit::MEMORY));
-    }
-    Ok(())
+pub(super) fn lasting_block(
+    topology: &Topology,
+    namespace: Option<NamespaceId>,
+    user: &ApiUser,
+) -> Option<(Limit, String)> {
+    let (limit, cause) = if namespace.is_some_and(|id| topology.is_full(id)) {
+        (
+            Limit::STORED_BYTES,
+            "the virtual host has reached max-stored-bytes",
+        )
+    } else if topology
+        .blocked_publishers()
+        .users
+        .contains(user.identity.id())
+    {
+        (Limit::MEMORY, MemoryShortage::TEXT)
+    } else {
+        return None;
+    };
+    Some((limit, format!("the message is not stored: {cause}")))
 }
 
 fn payload(fields: &Map<String, Value>) -> Result<Vec<u8>, ApiError> {

@@ -10,6 +10,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use crate::control::{done, json};
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{Reply, send, start_at};
+use crate::released_members::until;
+use crate::tenants::await_limit;
 use crate::users::done_with_password;
 
 /// `admin:admin` and `admin:wrong` in Base64.
@@ -231,4 +233,29 @@ fn monitoring_tools_read_the_lists_of_the_console() {
         let found = get(api, ADMIN, &format!("/admin/xml/{list}.jsp"), "");
         assert_eq!(found.body, format!("<{list}>\n</{list}>\n"));
     }
+}
+
+#[test]
+fn a_send_to_a_full_virtual_host_is_refused_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start_at(dir, "activemq_api");
+    let post = format!(
+        "POST /api/message/orders?type=queue HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+         Authorization: Basic {ADMIN}\r\nContent-Length: 5\r\n\r\nhello"
+    );
+    assert_eq!(send(api, post.as_bytes()).status, 200);
+    done(dir, "vhost add / --max-stored-bytes 1");
+    until(dir, "status", |it| {
+        it.to_string().contains("it has reached max-stored-bytes")
+    });
+    let refused = send(api, post.as_bytes());
+    assert!(refused.status == 503 && refused.body.contains("max-stored-bytes"));
+    let operation = format!("/api/jolokia/exec/{QUEUE}/sendTextMessage(java.lang.String)/hello");
+    let refused = get(api, ADMIN, &operation, ORIGIN).body;
+    assert!(refused.contains("max-stored-bytes"), "{refused}");
+    let met = await_limit(dir, "stored bytes of a virtual host", 3);
+    assert!(met["user"] == "admin" && met["vhost"] == "/", "{met}");
+    let taken = get(api, ADMIN, "/api/message/orders?type=queue", "");
+    assert_eq!(taken.status, 200);
 }

@@ -236,6 +236,13 @@ impl MessageRequest {
             (message.kind, message.content) = (kind, Some(content.into()));
         }
         let mut session = OpenwireSession::open(&self.user).await?;
+        if let Some((limit, text)) = &self.user.block {
+            self.user.count(Some(*limit));
+            return Ok(response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("{text}\n"),
+            ));
+        }
         let id = session.send(message).await?;
         let mut sent = response(StatusCode::OK, "Message sent");
         if let Ok(id) = HeaderValue::from_str(&id) {

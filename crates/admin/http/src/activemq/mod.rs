@@ -31,12 +31,16 @@ use axum::http::header::{
 use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::any;
+use broker::id::NamespaceId;
 use broker::limits_met::Limit;
+use control::queries::FindNamespace;
+use gateway::frontend::Protocol;
 use tokio::task::spawn_blocking;
 
 use super::forwarding::ForwardTarget;
 use super::login::ApiUser;
 use super::memory::RequestMemory;
+use super::messages::lasting_block;
 use super::node::ApiNode;
 use super::reply::ApiError;
 use super::request::{HttpPeer, host_name};
@@ -63,6 +67,10 @@ struct ActivemqUser {
     login: ApiUser,
     peer: HttpPeer,
     memory: Arc<RequestMemory>,
+    /// The virtual host of OpenWire, if it is full.
+    full_vhost: Option<NamespaceId>,
+    /// Why the user cannot send now: see [`lasting_block`].
+    block: Option<(Limit, String)>,
 }
 
 /// Must be called within the runtime that serves the requests.
@@ -103,7 +111,8 @@ async fn at_leader(State(api): State<Arc<Api>>, request: Request, here: Next) ->
 impl ActivemqUser {
     /// See [`ApiNode::count`].
     fn count(&self, limit: Option<Limit>) {
-        self.node.count(limit, Some(&self.login), &self.peer);
+        self.node
+            .count_in(self.full_vhost, limit, Some(&self.login), &self.peer);
     }
 }
 
@@ -130,11 +139,20 @@ impl ActivemqSite {
                 .logins
                 .authenticate(&turn, &headers, &topology, &peer)?;
             let memory = node.memory.of_request(login.identity.id(), &topology);
+            let full_vhost = if topology.full_namespaces().is_empty() {
+                None
+            } else {
+                let own = node.control.handle.ask(FindNamespace(Protocol::Openwire))?;
+                topology.is_full(own).then_some(own)
+            };
+            let block = lasting_block(&topology, full_vhost, &login);
             Ok(ActivemqUser {
                 node,
                 login,
                 peer,
                 memory,
+                full_vhost,
+                block,
             })
         };
         let admitted = spawn_blocking(admit).await.map_err(failed);
