@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
+use super::forwarding::RequestOrigin;
 use super::memory::{ANSWER_MEMORY, RequestMemory, StreamPlace};
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
@@ -32,6 +33,9 @@ pub(super) type EarlyResponse = Cell<Option<oneshot::Sender<Response<Body>>>>;
 pub(super) struct AnswerWriter<'r, T> {
     memory: &'r RequestMemory,
     early: &'r EarlyResponse,
+    origin: Option<&'r RequestOrigin>,
+    /// What the refusal advises if the answer does not fit.
+    advice: &'static str,
     /// The reply without its body.
     head: ApiReply<T>,
     /// What is not sent yet.
@@ -51,10 +55,22 @@ struct AnswerStream {
     _place: StreamPlace,
 }
 
-/// The refusal of an answer that does not fit the memory.
+/// What helps if a list does not fit the memory.
+const PAGING_ADVICE: &str = "ask for less, for example with the parameters page and columns";
+
+/// The refusal of a list that does not fit the memory.
 pub(super) fn too_large() -> ApiError {
-    let reason = "the answer does not fit the free memory (limits.memory_bytes); \
-                  ask for less, for example with the parameters page and columns";
+    refusal(PAGING_ADVICE, None)
+}
+
+/// `origin` is that of a request that a follower has forwarded, whose answer cannot be streamed.
+fn refusal(advice: &str, origin: Option<&RequestOrigin>) -> ApiError {
+    let leader = origin.map_or(
+        "",
+        |_| "send the request to the leader, which can stream it, or ",
+    );
+    let reason =
+        format!("the answer does not fit the free memory (limits.memory_bytes); {leader}{advice}");
     ApiError::unavailable(reason).at(ANSWER_MEMORY)
 }
 
@@ -63,6 +79,8 @@ impl<'r, T> AnswerWriter<'r, T> {
         AnswerWriter {
             memory: &request.memory,
             early: &request.early,
+            origin: request.head.origin.as_ref(),
+            advice: PAGING_ADVICE,
             head,
             text: Vec::new(),
             next_step: PART_BYTES,
@@ -70,6 +88,11 @@ impl<'r, T> AnswerWriter<'r, T> {
             stream: None,
             failure: None,
         }
+    }
+
+    /// For an answer that has no pages.
+    pub fn advising(self, advice: &'static str) -> AnswerWriter<'r, T> {
+        AnswerWriter { advice, ..self }
     }
 
     pub fn put(&mut self, text: &[u8]) -> Result<(), ApiError> {
@@ -101,7 +124,8 @@ impl<'r, T> AnswerWriter<'r, T> {
         // The buffer may be copied when it grows.
         let bytes = self.other_bytes + 2 * self.next_step;
         if self.stream.is_none() && !self.memory.admits_answer(bytes) {
-            self.stream = Some(self.begin_stream().ok_or_else(too_large)?);
+            let stream = self.begin_stream();
+            self.stream = Some(stream.ok_or_else(|| refusal(self.advice, self.origin))?);
         }
         let Some(stream) = &self.stream else {
             return Ok(());
@@ -155,5 +179,23 @@ impl<T> Write for AnswerWriter<'_, T> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::forwarding::ForwardTarget;
+
+    #[test]
+    fn only_a_forwarded_request_is_sent_to_the_leader() {
+        let origin = RequestOrigin {
+            member: "follower".to_owned(),
+            session: None,
+            target: ForwardTarget::Activemq,
+        };
+        let text = refusal("export it", Some(&origin)).into_reason();
+        assert!(text.ends_with("to the leader, which can stream it, or export it"));
+        assert!(!too_large().into_reason().contains("leader"));
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
         Some(name) => ApiReply::json_head().download(name),
         None => ApiReply::json_head(),
     };
-    let mut text = AnswerWriter::new(request, head);
+    let mut text = AnswerWriter::new(request, head).advising("run `troika definitions export`");
     let fields = Export::new(&request.topology, only, version).fields();
     for (at, (name, value, objects)) in fields.enumerate() {
         text.put(if at == 0 { b"{" } else { b"," })?;
