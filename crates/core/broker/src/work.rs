@@ -19,7 +19,7 @@
 //! All snapshots of a topology share one account. If another thread routes on a snapshot, it can end a share early.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// The work of one connection, or of one job, before the others are served.
 pub const SHARE: u64 = 500_000;
@@ -42,6 +42,16 @@ pub mod cost {
     pub const CHANGED_QUEUE: u64 = 200;
     /// Decoding and executing an ordinary command.
     pub const COMMAND: u64 = 200;
+    /// Decoding a frame of any protocol, even one that causes no command.
+    pub const FRAME: u64 = 100;
+    /// A request with named fields, or a command that looks something up or keeps it.
+    pub const REQUEST: u64 = 1_000;
+    /// Deciding, logging and applying a bookmark.
+    pub const BOOKMARK: u64 = 2_500;
+    /// Finding the de-duplication key of a message for one queue, and keeping it.
+    pub const KEY: u64 = 1_500;
+    /// Checking and copying one message of a packed record, without its [`bytes`].
+    pub const PACKED: u64 = 20;
     /// Looking whether a queue can deliver.
     pub const QUEUE_VISIT: u64 = 700;
     /// Examining a message of a queue, and delivering or removing it.
@@ -78,6 +88,7 @@ pub struct WorkAccount(Arc<Totals>);
 struct Totals {
     spent: AtomicU64,
     backlog: AtomicU64,
+    has_keys: AtomicBool,
 }
 
 /// An allowance of work. All charges after its creation count for it.
@@ -113,6 +124,22 @@ impl WorkAccount {
     #[inline]
     pub fn has_used(&self, share: WorkShare) -> bool {
         self.spent() >= share.end
+    }
+
+    /// Charges `units`, and returns whether anything was left of the share before.
+    #[inline]
+    pub fn charge_within(&self, share: WorkShare, units: u64) -> bool {
+        self.0.spent.fetch_add(units, Ordering::Relaxed) < share.end
+    }
+
+    /// Whether any queue drops duplicates. Only then are messages examined for the price of their keys.
+    #[inline]
+    pub(crate) fn has_keys(&self) -> bool {
+        self.0.has_keys.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_has_keys(&self, has_keys: bool) {
+        self.0.has_keys.store(has_keys, Ordering::Relaxed);
     }
 
     /// The work for copies and further destinations in log entries that are not applied yet.

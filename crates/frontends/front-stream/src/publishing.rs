@@ -7,6 +7,7 @@
 use broker::limits_met::Limit;
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, AppendedMessages, PackedMessages, StreamAppend};
+use broker::work::cost;
 use formats::language::UNCHECKED_AMQP10;
 use gateway::common_limits;
 use stream::{
@@ -282,6 +283,8 @@ impl StreamConnection {
             first.into_iter().chain(others),
         );
 
+        let price = messages as u64 * cost::PACKED + records as u64 * cost::COMMAND;
+        cx.topology.work().charge(price);
         for counters in [&mut self.counters, &mut shared.traffic] {
             counters.published += messages as u64;
             counters.published_bytes += bytes as u64;
@@ -308,6 +311,8 @@ impl StreamConnection {
         scope: &mut StreamScope<'_, '_>,
     ) {
         scope.cx.count_error(self.session, limit_of(why).as_ref());
+        let price = entries.len() as u64 * cost::PACKED;
+        scope.cx.topology.work().charge(price);
         if let Some(known) = self.publishers.get(&publisher) {
             let (client, stream) = (self.peer.remote, &known.stream_name);
             scope.warn(|| {

@@ -347,8 +347,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.expect_token(session);
         }
         let commands = (self.commands.len() - earlier) as u64;
+        let keys = self.commands.price_of_keys(earlier, self.engine.topology());
         self.work()
-            .charge(cost::READ + cost::bytes(consumed) + commands * cost::COMMAND);
+            .charge(cost::READ + cost::bytes(consumed) + commands * cost::COMMAND + keys);
         let (spent, backlog) = (
             self.work().spent() - spent,
             self.commands.backlog() - backlog,

@@ -11,6 +11,7 @@ mod openwire_interop;
 mod outside_outages;
 mod outside_users;
 mod permissions;
+mod prices;
 mod resource_limits;
 mod rocketmq_and_amqp;
 mod serving_nodes;

@@ -9,6 +9,7 @@ mod copies;
 mod extras;
 mod lease;
 mod message_batch;
+mod prices;
 mod tally;
 mod uploads;
 

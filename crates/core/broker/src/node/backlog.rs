@@ -57,5 +57,6 @@ impl Node {
             self.backlog.units -= units;
         }
         self.visible.work().set_backlog(self.backlog.units);
+        self.visible.work().set_has_keys(self.has_key_windows());
     }
 }

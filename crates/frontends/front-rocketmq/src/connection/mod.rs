@@ -20,6 +20,7 @@ use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, NamespaceId, SessionId, Token};
 use broker::topology::ConsumerGroup;
+use broker::work::cost;
 use declarations::rocketmq::error::RocketmqError;
 use gateway::client_memory::BufferedBytes;
 use gateway::clock::SteadyTime;
@@ -247,6 +248,7 @@ impl ConnectionParts {
             && let Some((size, command)) = self.input.next_frame(rest, scope)
         {
             at += size;
+            scope.cx.topology.work().charge(cost::REQUEST);
             self.handle_command(&rest[..size], &command, scope);
         }
         match self.input.is_closing() {

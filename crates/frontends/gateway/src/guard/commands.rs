@@ -11,7 +11,6 @@ use broker::id::{ConsumerId, SessionId, Token};
 use broker::record::Envelope;
 use broker::streams::{AppendedEntry, StreamAppend};
 use broker::topology::Hold;
-use broker::work::cost;
 
 use super::SendPermit;
 
@@ -97,13 +96,8 @@ impl<'a> GuardedCommands<'a> {
     #[inline]
     pub fn push(&mut self, session: SessionId, command: impl Into<PermittedCommand>) {
         let command = command.into().0;
-        if let Command::ChangeAll { changes, .. } = &command {
-            self.0.charge(changes.len() as u64 * cost::CHANGE);
-        } else if matches!(
-            command,
-            Command::Change { .. } | Command::DeleteQueue { .. }
-        ) {
-            self.0.charge(cost::CHANGE);
+        if let units @ 1.. = command.surcharge() {
+            self.0.charge(units);
         }
         self.0.push(session, command);
     }

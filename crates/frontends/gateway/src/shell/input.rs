@@ -1,5 +1,7 @@
 //! The received bytes of a connection, as its protocol gets them.
 
+use broker::work::cost;
+
 use crate::frontend::Context;
 
 /// It shows its bytes only while the connection has a share of [work](broker::work) left. So a protocol's loop over
@@ -8,10 +10,12 @@ use crate::frontend::Context;
 pub struct Input<'a>(pub(super) &'a [u8]);
 
 impl<'a> Input<'a> {
-    /// The bytes behind the first `consumed`, to decode one frame. `None` if the turn of the connection is over.
+    /// The bytes behind the first `consumed`, to decode one frame, whose price is charged. `None` if the turn of the
+    /// connection is over.
     #[inline]
     pub fn next_frame(self, consumed: usize, cx: &Context<'_>) -> Option<&'a [u8]> {
-        self.0.get(consumed..).filter(|_| !cx.is_turn_over())
+        let has_turn = cx.topology.work().charge_within(cx.share, cost::FRAME);
+        self.0.get(consumed..).filter(|_| has_turn)
     }
 
     /// The number of all bytes.

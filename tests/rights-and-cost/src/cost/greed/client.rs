@@ -8,7 +8,7 @@ use mqtt::{MqttConnect, MqttSubscriptionOptions, MqttVersion, Qos};
 use openwire::{ConsumerInfo, Message, TransactionId, TransactionStep};
 use remoting::RequestCode;
 use serde_json::json;
-use stream::{StreamBody, StreamEntry};
+use stream::{StreamBody, StreamEntry, StreamRequest};
 
 use crate::attempt::{MAIN_VHOST, Named, TOPICS};
 use crate::clients::activemq_api::ActivemqApiActor;
@@ -227,6 +227,15 @@ impl TopicClient {
         };
         let keys = (0..count).map(|number| format!("{name}-{number}"));
         it.publish_keys(*channel, (TOPICS, &self.topic), keys)
+    }
+
+    /// Stores offsets under new names, in one write.
+    pub fn store_offsets(&mut self, count: u64) -> bool {
+        let (Actor::Stream(it), stream) = (&mut self.actor, &*self.topic) else {
+            unreachable!("only streams have offsets");
+        };
+        (0..count).for_each(|offset| it.write_offset(&offset.to_string(), stream, offset));
+        it.ask(StreamRequest::QueryOffset { name: "0", stream })
     }
 
     /// `detail` is a text that the subscription keeps: its selector, else an argument or a property. In MQTT it has

@@ -43,11 +43,15 @@ pub enum Scene {
     Keys,
     /// Asks for large messages over HTTP, and does not read the answers.
     Answers,
+    /// Stores many offsets of a stream, all at once.
+    Offsets,
 }
 
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
-        use Scene::{Answers, Burst, Keys, Output, Repeats, Subscriptions, Transactions, Uploads};
+        use Scene::{
+            Answers, Burst, Keys, Offsets, Output, Repeats, Subscriptions, Transactions, Uploads,
+        };
         match interface {
             Interface::Amqp => &[
                 Repeats,
@@ -63,7 +67,7 @@ impl Scene {
             }
             Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
             Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
-            Interface::Stream => &[Repeats, Uploads, Subscriptions, Output],
+            Interface::Stream => &[Repeats, Uploads, Subscriptions, Output, Offsets],
             Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst],
             Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
             Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
@@ -103,6 +107,7 @@ impl Scene {
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,
+            Scene::Offsets => request_once(stage, |it| it.store_offsets(20_000))?,
         }
         stage.check_bounds()?;
         stage.serve_bystander()?;
@@ -149,6 +154,16 @@ fn repeat(stage: &mut Stage, chance: &mut Chance) -> Result<(), String> {
     keeps_up
         .then_some(())
         .ok_or_else(|| format!("{} bytes are not charged", uncharged(stage)))
+}
+
+fn request_once(
+    stage: &mut Stage,
+    request: impl FnOnce(&mut TopicClient) -> bool,
+) -> Result<(), String> {
+    let is_accepted = stage.connect().is_some_and(request);
+    is_accepted
+        .then_some(())
+        .ok_or("a request is refused".into())
 }
 
 fn upload(stage: &mut Stage, chance: &mut Chance) {
