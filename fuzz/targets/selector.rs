@@ -3,6 +3,7 @@
 
 use broker::filter::{FilterLimits, Predicate};
 use broker::properties::{Properties, Value};
+use broker::work::WorkAccount;
 use formats::selector::{self, Unparsable};
 
 /// A message with values of every type. The first letter of a property's name selects the type.
@@ -30,12 +31,13 @@ pub fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;
     };
-    match selector::parse(text).transpose() {
+    let work = &WorkAccount::default();
+    match selector::parse(text, work).transpose() {
         Some(parsed) => check(text, parsed),
         None => assert!(text.trim().is_empty()),
     }
-    check(text, selector::parse_sql92(text));
-    check(text, selector::parse_amqp_sql(text));
+    check(text, selector::parse_sql92(text, work));
+    check(text, selector::parse_amqp_sql(text, work));
 }
 
 fn check(text: &str, parsed: Result<Predicate, Unparsable>) {

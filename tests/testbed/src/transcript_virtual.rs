@@ -6,6 +6,7 @@ use broker::topology::{
     ForwardRule, NameAffixes, Pattern, RoutingRules, RulePlace, RuleTarget, SourceKeeps,
     SubscriptionRule,
 };
+use broker::work::WorkAccount;
 use jms::{ActivemqPlugins, RedeliveryPlugin, RedeliveryPolicy, TimeStampingPlugin};
 
 use crate::transcript_words::{TranscriptWords, duration};
@@ -82,7 +83,7 @@ fn place(text: &str) -> RulePlace {
 
 fn target(text: &str) -> RuleTarget {
     let (name, selector) = text.split_once(" where ").unwrap_or((text, ""));
-    let filter = formats::selector::parse(selector).expect("a selector");
+    let filter = formats::selector::parse(selector, &WorkAccount::default()).expect("a selector");
     RuleTarget {
         place: place(name),
         filter: filter.map(Arc::new),

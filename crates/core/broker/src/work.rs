@@ -34,6 +34,10 @@ pub mod cost {
     pub const FILTER: u64 = 200;
     /// One step in the evaluation of a filter.
     pub const FILTER_STEP: u64 = 2;
+    /// Compiling one byte of a filter.
+    pub const FILTER_BYTE: u64 = 100;
+    /// Splitting one byte of a list of names or properties, and hashing it.
+    pub const TEXT_BYTE: u64 = 4;
     /// One binding, or one node of an index of bindings.
     pub const INDEX_STEP: u64 = 40;
     /// Adding a message to one queue.

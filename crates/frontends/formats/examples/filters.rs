@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use broker::filter::Predicate;
 use broker::properties::{Properties, Value};
+use broker::work::WorkAccount;
 use formats::selector;
 
 /// Maximum number of differences to print.
@@ -48,8 +49,16 @@ fn main() -> ExitCode {
         let line = line.expect("readable input");
         let fields: Vec<&str> = line.split('\t').collect();
         match fields[..] {
-            ["dialect", "jms"] => parse = |text| selector::parse(text).ok(),
-            ["dialect", _] => parse = |text| selector::parse_sql92(text).ok().map(Some),
+            ["dialect", "jms"] => {
+                parse = |text| selector::parse(text, &WorkAccount::default()).ok()
+            }
+            ["dialect", _] => {
+                parse = |text| {
+                    selector::parse_sql92(text, &WorkAccount::default())
+                        .ok()
+                        .map(Some)
+                }
+            }
             ["messages"] => messages.clear(),
             ["message", ..] => messages.push((message(&fields[1..]), fields[1..].join(" "))),
             ["filter", theirs, text] => {

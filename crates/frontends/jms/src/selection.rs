@@ -7,6 +7,7 @@ use broker::command_batch::{Exclusivity, TakeOver};
 use broker::filter::{Literal, Predicate};
 use broker::id::{QueueId, SessionId};
 use broker::topology::Pattern;
+use broker::work::WorkAccount;
 use declarations::activemq::destination::{DestinationName, DestinationOptions, pattern};
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::view::SENDER;
@@ -106,11 +107,12 @@ pub fn apply_options(options: &DestinationOptions, info: &mut ConsumerInfo) {
 pub fn consumer_filter(
     connection: &str,
     info: &ConsumerInfo,
+    work: &WorkAccount,
 ) -> Result<Option<Arc<Predicate>>, OpenwireError> {
     let mut found = None;
     if let Some(text) = &info.selector {
         let text = text.to_str();
-        found = selector::parse(&text).map_err(|why| {
+        found = selector::parse(&text, work).map_err(|why| {
             let error = OpenwireError::new(ExceptionClass::InvalidSelector, text.as_ref());
             why.explain(error, OpenwireError::at)
         })?;

@@ -23,6 +23,7 @@ use broker::topology::{
     Action, Address, AddressArrival, AddressVisit, Binding, BindingTarget, BindingVerdict,
     NamespaceAccess, Queue, Router, Topology, TopologyScope,
 };
+use broker::work::WorkAccount;
 use declarations::mqtt_queues::{MqttQueue, begins_with_wildcard};
 use declarations::resource::{DEFAULT_EXCHANGE, Resource};
 use declarations::rocketmq::acl_decision::denies_topic;
@@ -427,7 +428,7 @@ fn reached_topics(
 fn receives(subscription: &SubscriptionReport, tag: &str, properties: &dyn Properties) -> bool {
     let expression = &*subscription.expression;
     if subscription.is_sql {
-        let filter = selector::parse_sql92(expression);
+        let filter = selector::parse_sql92(expression, &WorkAccount::default());
         return filter.is_ok_and(|filter| filter.matches(properties));
     }
     matches!(expression, "" | "*") || subscribed_tags(expression).any(|one| one == tag)

@@ -7,6 +7,7 @@ use broker::filter::{FilterLimits, Predicate};
 use broker::id::Position;
 use broker::properties::{Properties, Value};
 use broker::record::{DeathReason, Record};
+use broker::work::WorkAccount;
 use formats::selector;
 use formats::trace_context::{TraceParent, context_of};
 use server::mailbox::ControlHandle;
@@ -155,7 +156,7 @@ pub(super) fn parse_selector(
     text: &str,
 ) -> Result<Option<Predicate>, ControlError> {
     let invalid = |reason: String| ControlError::Invalid(format!("selector \"{text}\": {reason}"));
-    let parsed = selector::parse(text).map_err(|error| {
+    let parsed = selector::parse(text, &WorkAccount::default()).map_err(|error| {
         if let Some(limit) = error.limit() {
             handle.limit_met(limit);
         }

@@ -43,7 +43,8 @@ pub fn subscription_changes(
         return Err("the subscription has no valid topic".into());
     };
     let text = info.selector.as_ref().map(|it| it.to_str());
-    let filter = match text.as_deref().map(selector::parse).transpose() {
+    let parse = |text| selector::parse(text, names.topology().work());
+    let filter = match text.as_deref().map(parse).transpose() {
         Ok(filter) => filter.flatten().map(Arc::new),
         Err(error) => return Err(format!("the subscription's selector is refused: {error}")),
     };

@@ -205,7 +205,7 @@ pub(super) fn check_binding(
 ) -> Result<Option<Arc<Predicate>>, AmqpError> {
     match source.spec.router {
         Router::Headers => header_match::predicate(table).map(Some),
-        Router::Selector => jms_selector::predicate(table).map(Some),
+        Router::Selector => jms_selector::predicate(table, names.topology().work()).map(Some),
         Router::HopLimited => {
             let arguments = TableRef::parse(&source.spec.arguments).unwrap_or_default();
             federation::path_filter(arguments).map(Some)

@@ -14,6 +14,7 @@ use broker::filter::{
 };
 use broker::limits_met::Limit;
 use broker::topology::ARGUMENTS_BYTES_MAX;
+use broker::work::{WorkAccount, cost};
 
 use super::erlang_term::{self, ErlangTerm};
 use super::error::AmqpError;
@@ -21,7 +22,10 @@ use super::error::AmqpError;
 const ARGUMENT: &str = "rjms_erlang_selector";
 
 /// The filter in the arguments of a binding.
-pub(super) fn predicate(table: TableRef<'_>) -> Result<Arc<Predicate>, AmqpError> {
+pub(super) fn predicate(
+    table: TableRef<'_>,
+    work: &WorkAccount,
+) -> Result<Arc<Predicate>, AmqpError> {
     let refuse = |text: String| AmqpError::precondition(text);
     let Some(AmqpValueRef::LongString(selector)) = table.find(ARGUMENT) else {
         return Err(refuse(format!(
@@ -32,6 +36,7 @@ pub(super) fn predicate(table: TableRef<'_>) -> Result<Arc<Predicate>, AmqpError
         let text = format!("invalid JMS selector: longer than {ARGUMENTS_BYTES_MAX} bytes");
         return Err(refuse(text).at(Limit::SELECTOR));
     }
+    work.charge(selector.len() as u64 * cost::FILTER_BYTE);
     let term = erlang_term::parse(selector).map_err(|reason| {
         let limit = (reason == erlang_term::TOO_DEEP).then_some(Limit::SELECTOR);
         let error = refuse(format!("invalid JMS selector: {reason}"));
@@ -232,7 +237,8 @@ mod tests {
 
     fn parse(selector: &str) -> Result<Arc<Predicate>, String> {
         let table = Table::new().with(ARGUMENT, selector).to_bytes();
-        predicate(TableRef::parse(&table).unwrap()).map_err(|error| error.text("/"))
+        predicate(TableRef::parse(&table).unwrap(), &WorkAccount::default())
+            .map_err(|error| error.text("/"))
     }
 
     /// A message with `b` true, `n` 5, `f` 1.5 and `s` "red%".
@@ -308,7 +314,9 @@ mod tests {
         ] {
             assert_eq!(parse(selector), Err(expected.into()), "{selector}");
         }
-        let nothing = predicate(TableRef::EMPTY).unwrap_err().text("/");
+        let nothing = predicate(TableRef::EMPTY, &WorkAccount::default())
+            .unwrap_err()
+            .text("/");
         assert!(nothing.contains("needs the argument"), "{nothing}");
         let wide = format!("{{in,{{ident,<<\"s\">>}},[{}0]}}.", "0,".repeat(5_000));
         assert!(parse(&wide).unwrap_err().contains("nodes in a filter"));

@@ -1,8 +1,13 @@
 use broker::filter::{FilterLimits, Predicate};
 use broker::id::Millis;
 use broker::properties::{Properties, Value};
+use broker::work::WorkAccount;
 
-use super::{TOO_LARGE, application_properties_filter, parse_amqp_sql, properties_filter};
+use super::{TOO_LARGE, Unparsable, application_properties_filter, properties_filter};
+
+fn parse_amqp_sql(text: &str) -> Result<Predicate, Unparsable> {
+    super::parse_amqp_sql(text, &WorkAccount::default())
+}
 
 struct SectionedMessage;
 

@@ -13,6 +13,8 @@
 //! Both agree with Apache's own classes on random filters (the scenario `filters.*` of
 //! `tests/conformance`), except as listed in `docs/protocols/`.
 //!
+//! Compiling a text is charged to the [account of work](broker::work). Other threads pass a new account.
+//!
 //! Caveats: `XPATH`, `XQUERY` and the functions of ActiveMQ (`REGEX`, `REPLACE`, …) are refused.
 
 mod amqp_lexer;
@@ -25,6 +27,7 @@ use std::fmt;
 
 use broker::filter::{FilterLimits, Predicate, TextComparison};
 use broker::limits_met::Limit;
+use broker::work::{WorkAccount, cost};
 
 pub use property_filter::{application_properties_filter, properties_filter};
 
@@ -73,34 +76,52 @@ impl fmt::Display for Unparsable {
 }
 
 /// Parses a JMS selector. A blank one selects everything and returns `None`.
-pub fn parse(text: &str) -> Result<Option<Predicate>, Unparsable> {
+pub fn parse(text: &str, work: &WorkAccount) -> Result<Option<Predicate>, Unparsable> {
     if text.trim().is_empty() {
         return Ok(None);
     }
     match text.strip_prefix(CONVERTING) {
-        Some(text) => parse_as(SelectorDialect::Jms, text, TextComparison::Converted),
-        None => parse_as(SelectorDialect::Jms, text, TextComparison::Strict),
+        Some(text) => parse_as(SelectorDialect::Jms, text, TextComparison::Converted, work),
+        None => parse_as(SelectorDialect::Jms, text, TextComparison::Strict, work),
     }
     .map(Some)
 }
 
 /// Parses a RocketMQ SQL92 filter.
-pub fn parse_sql92(text: &str) -> Result<Predicate, Unparsable> {
-    parse_as(SelectorDialect::RocketMq, text, TextComparison::NumericOnly)
+pub fn parse_sql92(text: &str, work: &WorkAccount) -> Result<Predicate, Unparsable> {
+    parse_as(
+        SelectorDialect::RocketMq,
+        text,
+        TextComparison::NumericOnly,
+        work,
+    )
 }
 
 /// Parses an `amqp:sql-filter`.
-pub fn parse_amqp_sql(text: &str) -> Result<Predicate, Unparsable> {
-    within_limits(text.len(), || amqp_sql::parse(text))
+pub fn parse_amqp_sql(text: &str, work: &WorkAccount) -> Result<Predicate, Unparsable> {
+    compile(text, work, || amqp_sql::parse(text))
 }
 
 fn parse_as(
     dialect: SelectorDialect,
     text: &str,
     texts: TextComparison,
+    work: &WorkAccount,
+) -> Result<Predicate, Unparsable> {
+    compile(text, work, || {
+        parser::parse(&lexer::tokens(text, dialect), dialect, texts)
+    })
+}
+
+/// A text is charged even if it is wrong, because it may be wrong only at its end.
+fn compile(
+    text: &str,
+    work: &WorkAccount,
+    parse: impl FnOnce() -> Result<Predicate, Unparsable>,
 ) -> Result<Predicate, Unparsable> {
     within_limits(text.len(), || {
-        parser::parse(&lexer::tokens(text, dialect), dialect, texts)
+        work.charge(text.len() as u64 * cost::FILTER_BYTE);
+        parse()
     })
 }
 

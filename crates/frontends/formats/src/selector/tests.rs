@@ -1,6 +1,16 @@
+use broker::filter::Predicate;
 use broker::properties::{Properties, Value};
+use broker::work::{WorkAccount, cost};
 
-use super::{TOO_LARGE, parse, parse_sql92};
+use super::{TOO_LARGE, Unparsable};
+
+fn parse(text: &str) -> Result<Option<Predicate>, Unparsable> {
+    super::parse(text, &WorkAccount::default())
+}
+
+fn parse_sql92(text: &str) -> Result<Predicate, Unparsable> {
+    super::parse_sql92(text, &WorkAccount::default())
+}
 
 struct TestProperties(&'static [(&'static str, Value<'static>)]);
 
@@ -292,4 +302,13 @@ fn random_selectors_stay_within_the_limits() {
         }
     }
     assert!(accepted > 50 && too_large > 50, "{accepted} {too_large}");
+}
+
+#[test]
+fn each_dialect_charges_its_text_even_if_that_is_wrong() {
+    let work = &WorkAccount::default();
+    assert!(super::parse("a = 1", work).is_ok());
+    assert!(super::parse_sql92("a = (", work).is_err());
+    assert!(super::parse_amqp_sql("a = 1", work).is_ok());
+    assert_eq!(work.spent(), 15 * cost::FILTER_BYTE);
 }

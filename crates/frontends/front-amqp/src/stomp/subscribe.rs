@@ -6,6 +6,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValue, Table, TableRef};
 use broker::command_batch::{AckMode, TakeOver};
 use broker::filter::{Literal, Predicate};
+use broker::work::WorkAccount;
 use declarations::activemq::names::TOPICS;
 use declarations::rabbitmq::names;
 use formats::openwire::view::SENDER;
@@ -55,7 +56,11 @@ impl StompConsumer {
     }
 
     /// ActiveMQ's headers for a consumer of a queue apply, too.
-    fn of(frame: &StompFrame<'_>, scope: SettledScope) -> AdapterResult<StompConsumer> {
+    fn of(
+        frame: &StompFrame<'_>,
+        scope: SettledScope,
+        work: &WorkAccount,
+    ) -> AdapterResult<StompConsumer> {
         let mut arguments = Table::new();
         let priority = number::<i32>(frame, "x-priority")?.or(number(frame, "activemq.priority")?);
         if let Some(priority) = priority {
@@ -84,7 +89,7 @@ impl StompConsumer {
             },
             prefetch: number(frame, "prefetch-count")?.or(size).unwrap_or(0),
             arguments: arguments.to_bytes(),
-            selector: selector_of(frame)?,
+            selector: selector_of(frame, work)?,
             single_active: is_exclusive.then_some(match priority {
                 Some(127) => TakeOver::Always,
                 _ => TakeOver::FromLowerPriority,
@@ -139,12 +144,12 @@ fn is_no_local(frame: &StompFrame<'_>) -> AdapterResult<bool> {
     Ok(flag(frame, "activemq.noLocal")? == Some(true))
 }
 
-fn selector_of(frame: &StompFrame<'_>) -> AdapterResult<Option<Predicate>> {
+fn selector_of(frame: &StompFrame<'_>, work: &WorkAccount) -> AdapterResult<Option<Predicate>> {
     let Some(text) = selector_text(frame) else {
         return Ok(None);
     };
     // All properties of STOMP messages are texts.
-    let parsed = selector::parse(&format!("{CONVERTING}{text}"));
+    let parsed = selector::parse(&format!("{CONVERTING}{text}"), work);
     parsed.map_err(|why| why.explain(AdapterError::header("selector", text), AdapterError::at))
 }
 
@@ -240,7 +245,7 @@ impl StompAdapter {
             return Err(AdapterError::Final(message, detail.into()));
         }
         let settled_scope = settled_scope(frame)?;
-        let mut consumer = StompConsumer::of(frame, settled_scope)?;
+        let mut consumer = StompConsumer::of(frame, settled_scope, scope.cx.topology.work())?;
         let info = consumer.info(frame)?;
         let form = frame.header("transformation").map(|name| {
             StompForm::of_subscription(name)

@@ -15,6 +15,7 @@ use broker::record::Record;
 use broker::refusal::Refusal;
 use broker::topology::QueueType;
 use broker::user_shares::ShareClaim;
+use broker::work::WorkAccount;
 use declarations::activemq::destination::{COMPOSITE_MAX, DestinationName, split_composite};
 use declarations::activemq::names::{DEAD_LETTERS, dead_letter};
 use formats::amqp10::delivery::Amqp10Delivery;
@@ -120,7 +121,7 @@ pub(super) fn attach_to_subscription(
     };
     let request = SourceRequest::of(source, topics, scope)?;
     let options = request.options_for_subscription(SubscriptionKind::Durable);
-    let terminus = SourceTerminus::of(source, &request, None)?;
+    let terminus = SourceTerminus::of(source, &request, None, scope.cx.topology.work())?;
     let node = JmsSource::new(request, Some((queue, SubscriptionKind::Durable)), scope)?;
     Ok(node.attach_step(terminus, Some((queue, options))))
 }
@@ -157,8 +158,9 @@ fn prepare(
         .jms
         .state()
         .authorize_consumer(&request.places, &scope.client.rights, scope.cx)?;
-    let filter = consumer_filter(&scope.connection_id(), &request.info)?;
-    let mut terminus = SourceTerminus::of(&source, &request, filter.clone())?;
+    let work = scope.cx.topology.work();
+    let filter = consumer_filter(&scope.connection_id(), &request.info, work)?;
+    let mut terminus = SourceTerminus::of(&source, &request, filter.clone(), work)?;
     let wanted = ConsumerSources::by_kind(request.places.clone());
     let kind = SubscriptionKind::of(&source);
     if wanted.shares_window() && request.info.browser {
@@ -378,6 +380,7 @@ impl SourceTerminus {
         asked: &Source<'_>,
         request: &SourceRequest,
         selected: Option<Arc<Predicate>>,
+        work: &WorkAccount,
     ) -> Result<SourceTerminus, Amqp10Error> {
         let has_topic = request.places.iter().any(|place| place.kind.is_topic());
         let (mut no_local, mut others) = (None, Vec::new());
@@ -388,7 +391,7 @@ impl SourceTerminus {
                 _ => others.extend((!has_topic).then_some((key, value))),
             }
         }
-        let mut in_effect = FiltersInEffect::read(Map::of(&others), QueueType::Classic)?;
+        let mut in_effect = FiltersInEffect::read(Map::of(&others), QueueType::Classic, work)?;
         if in_effect.arguments != amqp::Table::new() {
             return Err(Amqp10Error::invalid_field(
                 "the filters of streams need the address /queues/NAME",

@@ -10,6 +10,7 @@ use broker::filter::{FilterLimits, Predicate};
 use broker::limits_met::Limit;
 use broker::properties::Value as PropertyValue;
 use broker::topology::QueueType;
+use broker::work::WorkAccount;
 use formats::selector::{self, Unparsable};
 use gateway::report::LinkFilterReport;
 
@@ -40,6 +41,7 @@ impl<'a> FiltersInEffect<'a> {
     pub fn read(
         filters: Map<'a>,
         queue_type: QueueType,
+        work: &WorkAccount,
     ) -> Result<FiltersInEffect<'a>, Amqp10Error> {
         if filters.len() > FILTERS_MAX {
             return Err(Amqp10Error::limit(
@@ -54,7 +56,7 @@ impl<'a> FiltersInEffect<'a> {
                 Value::Described(_) => Filter::from_value(value)?,
                 plain => named_by_key(name, plain),
             };
-            if let Some((descriptor, shown)) = in_effect.add(filter, queue_type)? {
+            if let Some((descriptor, shown)) = in_effect.add(filter, queue_type, work)? {
                 in_effect.echoed.push((key, value));
                 let name = format!("{name:.255}").into();
                 in_effect.reports.push(LinkFilterReport {
@@ -88,6 +90,7 @@ impl<'a> FiltersInEffect<'a> {
         &mut self,
         filter: Filter<'a>,
         queue_type: QueueType,
+        work: &WorkAccount,
     ) -> Result<Option<(&'static str, Value<'a>)>, Amqp10Error> {
         let (descriptor, value, parsed) = match filter {
             Filter::StreamOffset(value) => {
@@ -104,8 +107,9 @@ impl<'a> FiltersInEffect<'a> {
                 );
             }
             Filter::Selector(text) => {
-                self.predicates
-                    .extend(selector::parse(text).map_err(|error| invalid("selector", &error))?);
+                self.predicates.extend(
+                    selector::parse(text, work).map_err(|error| invalid("selector", &error))?,
+                );
                 self.selector = Some(text.into());
                 return Ok(Some((
                     "apache.org:selector-filter:string",
@@ -115,7 +119,7 @@ impl<'a> FiltersInEffect<'a> {
             Filter::Sql(text) => (
                 "amqp:sql-filter",
                 Value::String(text),
-                selector::parse_amqp_sql(text),
+                selector::parse_amqp_sql(text, work),
             ),
             Filter::Properties(map) => (
                 "amqp:properties-filter",

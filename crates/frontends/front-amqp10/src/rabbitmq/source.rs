@@ -164,7 +164,7 @@ pub(super) fn link_from(
     scope: &Amqp10Scope<'_, '_>,
 ) -> Result<AttachStep, Amqp10Error> {
     let (asked, queue_type) = (attach.source.unwrap_or_default(), queue.spec.queue_type);
-    let mut in_effect = FiltersInEffect::read(asked.filter, queue_type)?;
+    let mut in_effect = FiltersInEffect::read(asked.filter, queue_type, scope.cx.topology.work())?;
     (scope.cx).count_error(scope.client.session, in_effect.met_limit.as_ref());
     let options = consumer_options(attach, queue, &mut in_effect, scope)?;
     let copies = options.ack_mode.browses() || queue_type == QueueType::Stream;

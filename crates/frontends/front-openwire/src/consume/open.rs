@@ -59,7 +59,11 @@ impl OpenwireConsumers {
         let destination = info.destination.as_ref().ok_or_else(no_destination)?;
         let (places, options) = split_composite(destination)?;
         apply_options(&options, &mut info);
-        let filter = consumer_filter(&scope.client.connection_id().value.to_str(), &info)?;
+        let filter = consumer_filter(
+            &scope.client.connection_id().value.to_str(),
+            &info,
+            scope.cx.topology.work(),
+        )?;
         (scope.jms).authorize_consumer(&places, scope.client.rights(), scope.cx)?;
         let wanted = ConsumerSources::by_kind(places);
         let is_durable = info.subscription_name.is_some();

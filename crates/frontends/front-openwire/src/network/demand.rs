@@ -234,7 +234,7 @@ impl Forwarder {
         });
         let selector = text
             .as_ref()
-            .map(|text| selector::parse(&text.to_str()))
+            .map(|text| selector::parse(&text.to_str(), scope.cx.topology.work()))
             .transpose();
         let selector = selector.map_err(|why| {
             scope.cx.count_error(scope.session, why.limit().as_ref());

@@ -1,6 +1,7 @@
 //! Opens and closes subscriptions.
 
 use broker::id::ConsumerId as Attached;
+use broker::work::WorkAccount;
 use declarations::activemq::destination::{DestinationName, single};
 use declarations::activemq::error::OpenwireError;
 use declarations::activemq::wildcard::is_wildcard;
@@ -67,7 +68,7 @@ fn exact_queue(name: &str) -> Result<Destination, OpenwireError> {
 }
 
 /// The options of a consumer, without its id, destination and default window.
-fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
+fn options(frame: &StompFrame<'_>, work: &WorkAccount) -> Result<ConsumerInfo, OpenwireError> {
     if let Some(name) = UNSUPPORTED.iter().find(|name| frame.header(name).is_some()) {
         return Err(OpenwireError::jms(format!(
             "The header {name} needs RabbitMQ's dialect"
@@ -79,7 +80,7 @@ fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
     // All properties of STOMP messages are texts.
     let selector = text.filter(|text| !text.trim().is_empty());
     let selector = selector.map(|text| format!("{CONVERTING}{text}"));
-    if let Some(Err(why)) = selector.as_deref().map(selector::parse) {
+    if let Some(Err(why)) = selector.as_deref().map(|it| selector::parse(it, work)) {
         let error = invalid("selector", text.unwrap_or_default());
         return Err(why.explain(error, OpenwireError::at));
     }
@@ -155,8 +156,10 @@ impl StompConnection {
         conn: &mut OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
-        let (mut subscription, mut info) =
-            (scope.wire.stomp().new_subscription(frame)?, options(frame)?);
+        let (mut subscription, mut info) = (
+            scope.wire.stomp().new_subscription(frame)?,
+            options(frame, scope.cx.topology.work())?,
+        );
         conn.consumers.check_room()?;
         if info.browser && self.decoder.version == StompVersion::V1_0 {
             let message = "Queue Browser feature only valid for Stomp v1.1+ clients!";

@@ -11,8 +11,10 @@ use crate::consume::selection::Selection;
 
 /// The first member of a group allocates a whole node of its map.
 const MEMBER_BYTES: usize = 12 * size_of::<RocketmqClient>();
-/// Until a filter is compiled, it counts this many times its text.
+/// A new filter is admitted with this many times its text.
 const FILTER_FACTOR: usize = 10;
+/// A filter that waits for its first pull counts this many times its text, as one of short comparisons does.
+const UNCOMPILED_FACTOR: usize = 30;
 
 pub(super) fn member_bytes(heartbeat: &HeartbeatData) -> usize {
     MEMBER_BYTES + heartbeat.client_id.len()
@@ -34,11 +36,12 @@ impl RocketmqClients {
         let one = |it: &SubscriptionData| {
             let known = group.and_then(|group| group.subscriptions.get(it.topic.as_str()));
             let known = known.filter(|known| known.data.sub_string == it.sub_string);
-            let filter_bytes = match known.map(|known| &known.selection) {
+            let filter_bytes = match known.map(|known| known.compiled.get()) {
                 None => FILTER_FACTOR * it.sub_string.len(),
-                Some(None | Some(Selection::All)) => 0,
-                Some(Some(Selection::Tags(hashes))) => size_of_val(&**hashes),
-                Some(Some(Selection::Filter(filter))) => filter.memory_bytes() as usize,
+                Some(None) => UNCOMPILED_FACTOR * it.sub_string.len(),
+                Some(Some(None | Some(Selection::All))) => 0,
+                Some(Some(Some(Selection::Tags(hashes)))) => size_of_val(&**hashes),
+                Some(Some(Some(Selection::Filter(filter)))) => filter.memory_bytes() as usize,
             };
             // The record that the next lead remembers has the text again.
             it.held_bytes() + it.sub_string.len() + filter_bytes
@@ -52,7 +55,7 @@ impl RocketmqClients {
         member_bytes(heartbeat) + subscriptions
     }
 
-    /// Must follow the registration of a member, which compiles its filters.
+    /// Must follow the registration of a member, and [`RocketmqClients::compile_filters`].
     pub(super) fn charge_consumer(
         &mut self,
         (session, holder): (SessionId, Option<&MemoryHolder>),

@@ -72,6 +72,7 @@ pub fn heartbeat(
             heartbeat.heartbeat_fingerprint,
             heartbeat.without_sub,
         );
+        (scope.shared.clients).compile_filters(&data.group_name, scope.cx);
         (scope.shared.clients).charge_consumer((responder.session, holder), &heartbeat, data);
     }
     for data in &heartbeat.producer_data_set {
@@ -154,7 +155,11 @@ pub fn check_client(
 ) -> Result<(), RequestError> {
     let body: CheckClientBody = request.body()?;
     if let Some(data) = body.subscription_data {
-        Selection::parse(data.expression_type.as_deref(), &data.sub_string)?;
+        Selection::parse(
+            data.expression_type.as_deref(),
+            &data.sub_string,
+            scope.cx.topology.work(),
+        )?;
     }
     request.done(scope)
 }

@@ -9,14 +9,17 @@ mod memberships;
 mod remembered;
 mod report;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
 use broker::id::SessionId;
 use broker::memory::MemoryCharge;
+use broker::work::WorkAccount;
 use gateway::access::User;
 use gateway::clock::SteadyTime;
+use gateway::frontend::Context;
 use remoting::body::{
     ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel, SubscriptionData,
 };
@@ -74,8 +77,15 @@ pub fn once_each(
 #[derive(Clone, Debug)]
 pub struct GroupSubscription {
     pub data: SubscriptionData,
-    /// `None` if the filter expression is invalid.
-    pub selection: Option<Selection>,
+    compiled: OnceCell<Option<Selection>>,
+}
+
+impl GroupSubscription {
+    /// Compiles the filter on its first use. `None` if the expression is invalid.
+    pub fn selection(&self, work: &WorkAccount) -> Option<&Selection> {
+        let compile = || Selection::from_heartbeat(&self.data, work).ok();
+        self.compiled.get_or_init(compile).as_ref()
+    }
 }
 
 /// The members of a consumer group. Subscriptions belong to the group; if members differ, the
@@ -268,6 +278,15 @@ impl RocketmqClients {
         self.retain(|member, _| member != session);
     }
 
+    /// Compiles the filters of a group while the share of this turn lasts. Each further one waits for its first pull.
+    fn compile_filters(&self, group: &str, cx: &Context<'_>) {
+        let group = self.consumer_group(group).into_iter();
+        let subscriptions = group.flat_map(|group| group.subscriptions.values());
+        for subscription in subscriptions.take_while(|_| !cx.is_turn_over()) {
+            subscription.selection(cx.topology.work());
+        }
+    }
+
     /// Removes members without recent heartbeats.
     pub fn expire(&mut self, now: SteadyTime) {
         self.retain(|_, client| now.since(client.last_heartbeat) <= EXPIRY_MS);
@@ -321,13 +340,14 @@ impl ConsumerGroupInfo {
             is_newer = true;
             let subscription = GroupSubscription {
                 data: data.clone(),
-                selection: Selection::from_heartbeat(data).ok(),
+                compiled: OnceCell::new(),
             };
             self.subscriptions.insert(topic.into(), subscription);
         }
         let before = self.subscriptions.len();
+        let topics = BTreeSet::from_iter(wanted.iter().map(|data| data.topic.as_str()));
         self.subscriptions
-            .retain(|topic, _| wanted.iter().any(|data| *data.topic == **topic));
+            .retain(|topic, _| topics.contains(&**topic));
         (changed || self.subscriptions.len() < before, is_newer)
     }
 }

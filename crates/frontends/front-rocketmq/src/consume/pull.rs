@@ -7,6 +7,7 @@ use broker::command_batch::{Command, LeaseSource, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
 use broker::id::{ConsumerGroupId, MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::limits_met::Limit;
+use broker::work::WorkAccount;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
@@ -316,6 +317,7 @@ fn start_pull(
         &header,
         config.consume_broadcast_enable,
         &scope.shared.clients,
+        scope.cx.topology.work(),
     )?;
     let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
     scope
@@ -406,6 +408,7 @@ fn selection(
     header: &PullMessage<'_>,
     broadcast_enabled: bool,
     clients: &RocketmqClients,
+    work: &WorkAccount,
 ) -> Result<(Selection, Option<i64>), RocketmqError> {
     let expression_type = header.expression_type.as_deref();
     if header.sys_flag & pull_flag::CLASS_FILTER != 0 {
@@ -413,7 +416,7 @@ fn selection(
     }
     if header.sys_flag & pull_flag::SUBSCRIPTION != 0 {
         let text = header.subscription.as_deref().unwrap_or_default();
-        return Ok((Selection::parse(expression_type, text)?, None));
+        return Ok((Selection::parse(expression_type, text, work)?, None));
     }
     let not_exist =
         |remark: &'static str| RocketmqError::new(ResponseCode::SubscriptionNotExist, remark);
@@ -447,7 +450,7 @@ fn selection(
             Err(RocketmqError::new(code, remark))
         };
     }
-    let selection = known.selection.clone().ok_or_else(|| {
+    let selection = known.selection(work).cloned().ok_or_else(|| {
         let remark = "The broker's consumer filter data is not exist!\
                       Your expression may be wrong!";
         RocketmqError::new(ResponseCode::FilterDataNotExist, remark)

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use broker::filter::Predicate;
+use broker::work::{WorkAccount, cost};
 use declarations::rocketmq::error::RocketmqError;
 use formats::selector;
 use remoting::ResponseCode;
@@ -27,10 +28,14 @@ pub fn is_of_tags(expression_type: Option<&str>) -> bool {
 
 impl Selection {
     /// Parses an expression of the given type.
-    pub fn parse(expression_type: Option<&str>, text: &str) -> Result<Selection, RocketmqError> {
+    pub fn parse(
+        expression_type: Option<&str>,
+        text: &str,
+        work: &WorkAccount,
+    ) -> Result<Selection, RocketmqError> {
         match expression_type {
-            tags if is_of_tags(tags) => Selection::of_tags(text),
-            Some("SQL92") => match selector::parse_sql92(text) {
+            tags if is_of_tags(tags) => Selection::of_tags(text, work),
+            Some("SQL92") => match selector::parse_sql92(text, work) {
                 Ok(filter) => Ok(Selection::Filter(Arc::new(filter))),
                 Err(why) => Err(why.explain(unparsable(&format!(": {why}")), RocketmqError::at)),
             },
@@ -39,9 +44,12 @@ impl Selection {
     }
 
     /// The filter in a heartbeat, which contains the hashes of its tags.
-    pub fn from_heartbeat(data: &SubscriptionData) -> Result<Selection, RocketmqError> {
+    pub fn from_heartbeat(
+        data: &SubscriptionData,
+        work: &WorkAccount,
+    ) -> Result<Selection, RocketmqError> {
         if !is_of_tags(data.expression_type.as_deref()) {
-            return Selection::parse(data.expression_type.as_deref(), &data.sub_string);
+            return Selection::parse(data.expression_type.as_deref(), &data.sub_string, work);
         }
         if data.sub_string == "*" || data.code_set.is_empty() {
             return Ok(Selection::All);
@@ -50,10 +58,11 @@ impl Selection {
         Ok(Selection::Tags(sorted(codes)))
     }
 
-    fn of_tags(text: &str) -> Result<Selection, RocketmqError> {
+    fn of_tags(text: &str, work: &WorkAccount) -> Result<Selection, RocketmqError> {
         if text.is_empty() || text == "*" {
             return Ok(Selection::All);
         }
+        work.charge(text.len() as u64 * cost::TEXT_BYTE);
         let hashes = sorted(subscribed_tags(text).map(formats::partition::tag_hash));
         if hashes.is_empty() {
             return Err(unparsable(""));
@@ -80,7 +89,8 @@ mod tests {
 
     #[test]
     fn expressions_are_read_by_their_type() {
-        let tags = |text| match Selection::parse(Some("TAG"), text) {
+        let work = &WorkAccount::default();
+        let tags = |text| match Selection::parse(Some("TAG"), text, work) {
             Ok(Selection::Tags(tags)) => tags.to_vec(),
             other => panic!("{text}: {other:?}"),
         };
@@ -88,9 +98,12 @@ mod tests {
         assert_eq!(tags("TagB || TagA || TagB"), [2_598_919, 2_598_920]);
         assert_eq!(tags("\tA\u{3000} || \u{2028}"), [0x2028, 65 * 31 + 0x3000]);
         for all in ["*", ""] {
-            assert!(matches!(Selection::parse(None, all), Ok(Selection::All)));
+            assert!(matches!(
+                Selection::parse(None, all, work),
+                Ok(Selection::All)
+            ));
         }
-        let filter = Selection::parse(Some("SQL92"), "a > 1");
+        let filter = Selection::parse(Some("SQL92"), "a > 1", work);
         assert!(matches!(filter, Ok(Selection::Filter(_))));
         for (expression_type, text, code) in [
             ("TAG", "||", ResponseCode::SubscriptionParseFailed),
@@ -98,7 +111,7 @@ mod tests {
             ("SQL92", "", ResponseCode::SubscriptionParseFailed),
             ("XPATH", "a", ResponseCode::SystemError),
         ] {
-            let refused = Selection::parse(Some(expression_type), text).unwrap_err();
+            let refused = Selection::parse(Some(expression_type), text, work).unwrap_err();
             assert_eq!(refused.code, code, "{expression_type} {text}");
         }
     }

@@ -6,6 +6,7 @@ use broker::topology::{
     ForwardRule, NameAffixes, Pattern, RoutingRules, RulePlace, RuleTarget, SourceKeeps,
     SubscriptionRule,
 };
+use broker::work::WorkAccount;
 use config::ConfigError;
 use config::activemq::{ActivemqConfig, CompositeConfig, CompositeTargetConfig};
 
@@ -69,7 +70,7 @@ fn forward_rule(
 
 fn forward_target(config: &CompositeTargetConfig) -> Result<RuleTarget, ConfigError> {
     let selector = config.selector.as_deref().unwrap_or_default();
-    let filter = formats::selector::parse(selector).map_err(|error| {
+    let filter = formats::selector::parse(selector, &WorkAccount::default()).map_err(|error| {
         ConfigError::Value(format!(
             "{KEY}: the selector \"{selector}\" is invalid: {error}"
         ))

@@ -229,6 +229,15 @@ impl TopicClient {
         it.publish_keys(*channel, (TOPICS, &self.topic), keys)
     }
 
+    /// Sends one heartbeat with a selector for each of many topics.
+    pub fn select_topics(&mut self, count: usize, selector: &str) -> bool {
+        let Actor::Remoting(it) = &mut self.actor else {
+            unreachable!("only RocketMQ has such heartbeats");
+        };
+        let topics = Vec::from_iter((0..count).map(|number| format!("t{number}")));
+        it.select(&self.topic, &topics, Some(selector))
+    }
+
     /// Stores offsets under new names, in one write.
     pub fn store_offsets(&mut self, count: u64) -> bool {
         let (Actor::Stream(it), stream) = (&mut self.actor, &*self.topic) else {

@@ -45,12 +45,15 @@ pub enum Scene {
     Answers,
     /// Stores many offsets of a stream, all at once.
     Offsets,
+    /// Subscribes with many selectors that are slow to compile, all at once.
+    Selectors,
 }
 
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
         use Scene::{
-            Answers, Burst, Keys, Offsets, Output, Repeats, Subscriptions, Transactions, Uploads,
+            Answers, Burst, Keys, Offsets, Output, Repeats, Selectors, Subscriptions, Transactions,
+            Uploads,
         };
         match interface {
             Interface::Amqp => &[
@@ -62,13 +65,22 @@ impl Scene {
                 Burst,
                 Keys,
             ],
-            Interface::Amqp10 | Interface::Openwire | Interface::Stomp => {
+            Interface::Stomp => &[
+                Repeats,
+                Uploads,
+                Subscriptions,
+                Transactions,
+                Output,
+                Burst,
+                Selectors,
+            ],
+            Interface::Amqp10 | Interface::Openwire => {
                 &[Repeats, Uploads, Subscriptions, Transactions, Output, Burst]
             }
             Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
             Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
             Interface::Stream => &[Repeats, Uploads, Subscriptions, Output, Offsets],
-            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst],
+            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst, Selectors],
             Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
             Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
         }
@@ -107,6 +119,7 @@ impl Scene {
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,
+            Scene::Selectors => select(stage)?,
             Scene::Offsets => request_once(stage, |it| it.store_offsets(20_000))?,
         }
         stage.check_bounds()?;
@@ -164,6 +177,28 @@ fn request_once(
     is_accepted
         .then_some(())
         .ok_or("a request is refused".into())
+}
+
+fn select(stage: &mut Stage) -> Result<(), String> {
+    const COUNT: usize = 60;
+    let selector = vec!["a=1"; 900].join(" OR ");
+    if stage.interface == Interface::Remoting {
+        return request_once(stage, |it| it.select_topics(COUNT, &selector));
+    }
+    let client = stage.connect().ok_or("a login is refused")?;
+    client.wire().sendable_bytes = 0;
+    for _ in 0..COUNT {
+        client.subscribe(Some(&selector));
+    }
+    stage.server.pause(|| {
+        release(&mut stage.crowd);
+    });
+    // Each compiled comparison has more than 100 bytes.
+    let is_done = stage
+        .until(|stage| release(&mut stage.crowd) == 0 && stage.charged_bytes() > COUNT * 900 * 100);
+    is_done
+        .then_some(())
+        .ok_or("the subscriptions are not made".into())
 }
 
 fn upload(stage: &mut Stage, chance: &mut Chance) {

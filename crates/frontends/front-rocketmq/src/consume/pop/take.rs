@@ -58,11 +58,14 @@ impl RocketmqConsumer {
         }
         let (tags, filter) = match header.exp.as_deref().filter(|text| !text.is_empty()) {
             None => (None, None),
-            Some(text) => match Selection::parse(header.exp_type.as_deref(), text)? {
-                Selection::All => (None, None),
-                Selection::Tags(tags) => (Some(tags), None),
-                Selection::Filter(filter) => (None, Some(filter)),
-            },
+            Some(text) => {
+                match Selection::parse(header.exp_type.as_deref(), text, scope.cx.topology.work())?
+                {
+                    Selection::All => (None, None),
+                    Selection::Tags(tags) => (Some(tags), None),
+                    Selection::Filter(filter) => (None, Some(filter)),
+                }
+            }
         };
         let start = match header.init_mode == FROM_FIRST || topic.starts_with(topic::RETRY_PREFIX) {
             true => LeaseStart::First,
