@@ -62,6 +62,8 @@ pub mod cost {
     pub const DELIVERY: u64 = 150;
     /// Converting a message to another protocol's format, without its [`bytes`].
     pub const CONVERSION: u64 = 1_000;
+    /// Encoding, storing and confirming one message of a request that has many, without its [`bytes`].
+    pub const BATCH_ITEM: u64 = 3_000;
     /// Deciding or applying one change of the topology.
     pub const CHANGE: u64 = 8_000;
     /// Routing and storing a dead letter or a due message, without its [`bytes`].

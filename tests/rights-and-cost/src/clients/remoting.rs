@@ -143,6 +143,17 @@ impl RemotingActor {
 
     /// `flag` is the system flag.
     pub fn send(&mut self, topic: &str, flag: &str, properties: &str, body: &str) -> bool {
+        self.send_as(Code::SendMessageV2, topic, flag, properties, body)
+    }
+
+    pub fn send_as(
+        &mut self,
+        code: Code,
+        topic: &str,
+        flag: &str,
+        properties: &str,
+        body: &str,
+    ) -> bool {
         let properties = properties.replace('=', "\u{1}").replace(' ', "\u{2}");
         let keys = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
         let values = [
@@ -157,7 +168,7 @@ impl RemotingActor {
             &properties,
         ];
         let fields = Vec::from_iter(keys.into_iter().zip(values));
-        self.ask(Code::SendMessageV2, &fields, body)
+        self.ask(code, &fields, body)
     }
 
     pub fn heartbeat(&mut self, group: &str, topics: &[String]) -> bool {

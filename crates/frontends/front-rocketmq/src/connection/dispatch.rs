@@ -23,6 +23,8 @@ pub struct Request<'r> {
     pub responder: Responder,
     pub code: RequestCode,
     pub command: &'r CommandRef<'r>,
+    /// The bytes of `command`.
+    pub frame: &'r [u8],
     /// Prerequisites that could not be created earlier.
     pub refused: &'r [(Box<str>, RocketmqError)],
 }
@@ -169,6 +171,7 @@ impl ConnectionParts {
                     responder,
                     code,
                     command,
+                    frame,
                     refused: &refused,
                 };
                 let result = self.dispatch(&request, scope);

@@ -244,12 +244,16 @@ impl ConnectionParts {
     /// Processes input from the front; returns the number of bytes processed.
     pub fn receive(&mut self, input: Input<'_>, scope: &mut RocketmqScope<'_, '_>) -> usize {
         let mut at = 0;
-        while let Some(rest) = input.next_frame(at, scope.cx)
+        if self.producer.is_held() {
+            self.continue_sends(scope);
+        }
+        while !self.producer.is_held()
+            && let Some(rest) = input.next_frame(at, scope.cx)
             && let Some((size, command)) = self.input.next_frame(rest, scope)
         {
             at += size;
-            scope.cx.topology.work().charge(cost::REQUEST);
             self.handle_command(&rest[..size], &command, scope);
+            scope.cx.topology.work().charge(cost::REQUEST);
         }
         match self.input.is_closing() {
             true => input.end(),
@@ -257,8 +261,20 @@ impl ConnectionParts {
         }
     }
 
+    #[cold]
+    fn continue_sends(&mut self, scope: &mut RocketmqScope<'_, '_>) {
+        let mut sends = self.producer.continue_held(scope);
+        while let Some(send) = sends.pop_front() {
+            scope.caller.continue_request(send.responder);
+            self.handle_again(send.responder, &send.frame, Vec::new(), scope);
+            if !sends.is_empty() && (self.producer.is_held() || scope.cx.is_turn_over()) {
+                return self.producer.hold_sends(sends, scope);
+            }
+        }
+    }
+
     pub fn on_signal(&mut self, signal: Signal<'_>, scope: &mut RocketmqScope<'_, '_>) {
-        let session = scope.caller.session;
+        let (session, is_closed) = (scope.caller.session, matches!(signal, Signal::Closed));
         match signal {
             Signal::ShowedLife => self.input.liveness.count_input(scope.cx),
             Signal::Timer => self.input.close_if_idle(session, scope.cx),
@@ -272,6 +288,9 @@ impl ConnectionParts {
             | Signal::RightsChanged
             | Signal::BatchEnd
             | Signal::Unblocked => {}
+        }
+        if is_closed || self.input.is_closing() {
+            self.producer.drop_held(scope);
         }
     }
 }
@@ -292,7 +311,7 @@ impl Connection for RocketmqConnection {
     fn buffered_bytes(&self) -> BufferedBytes {
         BufferedBytes {
             unfinished: 0,
-            kept: self.parts.deferred.bytes(),
+            kept: self.parts.deferred.bytes() + self.parts.producer.held_bytes(),
         }
     }
 

@@ -35,6 +35,7 @@ use crate::consume::queue_readers::QueueReaders;
 use crate::consume::reset::OffsetResets;
 use crate::consume::take_over::RecentTakeOver;
 use crate::produce::blocking::UnstoredCopies;
+use crate::produce::held::OccupiedQueues;
 use crate::registry::BrokerRegistry;
 use crate::settings::RocketmqSettings;
 use crate::soft_state::SoftState;
@@ -78,6 +79,7 @@ pub(crate) struct RocketmqCoordinator {
     pub tools: ToolState,
     pub soft_state: SoftState,
     pub routing: Routing,
+    pub occupied: OccupiedQueues,
     pub buffers: MessageBuffers,
     pub disk: Option<DiskUsage>,
     pub traffic: GroupTraffic,
@@ -122,6 +124,7 @@ impl RocketmqCoordinator {
             tools: ToolState::default(),
             soft_state: SoftState::default(),
             routing: Routing::default(),
+            occupied: OccupiedQueues::default(),
             buffers: MessageBuffers::default(),
             disk: None,
             log_lines: Vec::new(),

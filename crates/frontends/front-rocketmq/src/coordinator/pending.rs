@@ -48,7 +48,7 @@ pub enum RocketmqContinuation {
 #[derive(Debug)]
 pub enum RequestContinuation {
     Send(send::PendingSend),
-    Batch(batch::PendingBatch),
+    Batch(Box<batch::PendingBatch>),
     Pull(Box<pull::PullRequest>),
     Pop(PopContinuation),
     Offset(offset::OffsetQuery),
@@ -213,6 +213,10 @@ impl PendingRequests {
 
     pub fn usage(&self) -> TableUsage {
         self.counted.usage(COUNTED_MAX)
+    }
+
+    pub fn contains(&mut self, token: Token) -> bool {
+        self.requests.get_mut(token).is_some()
     }
 
     pub fn has_survey(&self, session: SessionId) -> bool {

@@ -1,19 +1,25 @@
 //! Handles message batches (request 320). Each item is stored as a message of its own.
+//!
+//! A batch is checked as a whole, and stored in slices of one turn each. Most batches are one slice. Between the slices
+//! of a larger one, the other sends to its queue are [`held`](super::held).
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fmt::Write;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use broker::command_batch::MessageCopies;
-use broker::id::{MessageRef, PartitionId, Position};
+use broker::id::{MessageRef, PartitionId, Position, Token};
 use broker::limits_met::Limit;
-use broker::topology::Address;
+use broker::memory::{MemoryCharge, MemoryKind};
+use broker::work::{TURN, cost};
 use declarations::rocketmq::error::RocketmqError;
 use gateway::guard::SendPermit;
 use remoting::ResponseCode;
 use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, append};
-use remoting::message::{BatchItems, sys_flag};
+use remoting::message::{BatchItems, OffsetMessageId, sys_flag};
 
 use super::message::{DeliveryTime, SystemProperties};
 use super::send::check_size;
@@ -26,15 +32,26 @@ use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map;
 use crate::coordinator::token_map::PARTS_MAX;
 
+/// The work of one slice, which is about 1,000 small messages.
+const SLICE: u64 = 2 * TURN;
+/// What an encoded item has besides its body and its properties.
+const ITEM_HEADER_BYTES: usize = 22;
+/// What a [`PendingBatch`] keeps for a message: its place, and its id with an IPv6 address.
+const PENDING_BYTES: usize = size_of::<Option<MessageRef>>() + 57;
+
 /// A batch with messages that are not stored yet.
 #[derive(Debug)]
 pub struct PendingBatch {
     queue_id: i32,
     unique: InlineKey,
     skips_slave: bool,
+    host: SocketAddr,
     messages: Vec<Option<MessageRef>>,
-    unstored: usize,
+    /// The ids of the first `listed` messages. Writing all at the end would make a long turn.
+    ids: String,
+    listed: usize,
     first: Position,
+    _charge: Option<MemoryCharge>,
 }
 
 impl PendingBatch {
@@ -51,12 +68,61 @@ impl PendingBatch {
     ) -> bool {
         if let Some(place @ None) = self.messages.get_mut(part) {
             *place = Some(message);
-            self.unstored -= 1;
             if part == 0 {
                 self.first = at.map(|(_, position)| position).unwrap_or_default();
             }
         }
-        self.unstored == 0
+        while let Some(Some(next)) = self.messages.get(self.listed) {
+            let id = OffsetMessageId {
+                host: self.host,
+                physical_offset: next.as_u64() as i64,
+            };
+            let comma = if self.listed == 0 { "" } else { "," };
+            let _ = write!(self.ids, "{comma}{id}");
+            self.listed += 1;
+        }
+        self.listed == self.messages.len()
+    }
+}
+
+/// A valid batch with items that the broker has not got yet.
+pub(super) struct UnfinishedBatch<'a> {
+    pub responder: Responder,
+    pub partition: PartitionId,
+    token: Option<Token>,
+    permit: SendPermit,
+    sys_flag: i32,
+    born_timestamp: i64,
+    reconsume_times: i32,
+    topic: Cow<'a, str>,
+    /// Each message gets these, too.
+    properties: Cow<'a, str>,
+    items: Cow<'a, [u8]>,
+    /// The number of the next item, and where it begins.
+    part: usize,
+    at: usize,
+}
+
+impl UnfinishedBatch<'_> {
+    pub fn held_bytes(&self) -> usize {
+        self.items.len() + self.properties.len()
+    }
+
+    fn into_owned(self) -> UnfinishedBatch<'static> {
+        UnfinishedBatch {
+            responder: self.responder,
+            partition: self.partition,
+            token: self.token,
+            permit: self.permit,
+            sys_flag: self.sys_flag,
+            born_timestamp: self.born_timestamp,
+            reconsume_times: self.reconsume_times,
+            topic: self.topic.into_owned().into(),
+            properties: self.properties.into_owned().into(),
+            items: self.items[self.at..].to_vec().into(),
+            part: self.part,
+            at: 0,
+        }
     }
 }
 
@@ -65,13 +131,18 @@ impl RocketmqProducer {
         &mut self,
         request: &Request<'_>,
         header: &SendMessage<'_>,
-        (address, permit): (&Address, SendPermit),
+        permit: SendPermit,
         partition: PartitionId,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let outer = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, outer, &scope.shared.settings)?;
         // An invalid batch is refused as a whole, so all items are checked before any is stored.
+        scope
+            .cx
+            .topology
+            .work()
+            .charge(cost::bytes(request.command.body.len()));
         let mut count = 0;
         for item in BatchItems::new(request.command.body) {
             let illegal = |remark: String| RocketmqError::new(ResponseCode::MessageIllegal, remark);
@@ -100,67 +171,125 @@ impl RocketmqProducer {
                 .at(Limit::COPIES)
                 .into());
         }
-        let responder = request.responder;
+        let (responder, pending_bytes) = (request.responder, count * PENDING_BYTES);
+        if count as u64 * cost::BATCH_ITEM > SLICE {
+            let kept = pending_bytes + request.command.body.len();
+            let admitted = scope.cx.admit_memory(responder.session, kept);
+            admitted.map_err(|it| RocketmqError::retry_later(&it.to_string()))?;
+        }
         let token = if responder.oneway {
             None
         } else {
             let system = SystemProperties::of(outer);
+            let holder = scope.cx.memory_holder(responder.session);
             let batch = PendingBatch {
                 queue_id: partition.within_group() as i32,
                 unique: InlineKey::new(system.unique.unwrap_or_default()),
                 skips_slave: system.skips_slave,
+                host: scope.caller.host,
                 messages: vec![None; count],
-                unstored: count,
+                ids: String::new(),
+                listed: 0,
                 first: Position(0),
+                _charge: holder.map(|it| it.charge(MemoryKind::Connections, pending_bytes as u64)),
             };
-            let continuation = RequestContinuation::Batch(batch);
+            let continuation = RequestContinuation::Batch(Box::new(batch));
             Some(scope.shared.pending.add(responder, continuation)?)
         };
-        let settings = Arc::clone(&scope.shared.settings);
+        let mut batch = UnfinishedBatch {
+            responder,
+            partition,
+            token,
+            permit,
+            sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
+            born_timestamp: header.born_timestamp,
+            reconsume_times: storing::reconsume_times(scope.caller, header),
+            topic: Cow::Borrowed(&*header.topic),
+            properties: Cow::Borrowed(outer),
+            items: Cow::Borrowed(request.command.body),
+            part: 0,
+            at: 0,
+        };
+        if !self.is_done_after_slice(&mut batch, scope)? {
+            self.hold_batch(batch.into_owned(), scope);
+        }
+        Ok(())
+    }
+
+    /// Stores the next slice. After an error, the items already stored remain, as after a crash within a batch.
+    pub(super) fn is_done_after_slice(
+        &mut self,
+        batch: &mut UnfinishedBatch<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<bool, RocketmqError> {
+        // The broker has refused an earlier item, and the producer has that answer.
+        if batch
+            .token
+            .is_some_and(|it| !scope.shared.pending.contains(it))
+        {
+            return Ok(true);
+        }
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        for (part, item) in BatchItems::new(request.command.body).flatten().enumerate() {
-            let properties = joined(item.properties, outer);
+        let stored = self.store_slice(batch, &mut native, scope);
+        scope.shared.buffers.record = native;
+        if let (Err(_), Some(token)) = (&stored, batch.token) {
+            scope.shared.pending.take(token);
+        }
+        let (bytes, is_done) = (stored?, batch.at == batch.items.len());
+        if !is_done {
+            // This adds to the backlog, so further slices wait while the log is behind.
+            scope
+                .cx
+                .commands
+                .count_copies(batch.responder.session, bytes);
+        }
+        Ok(is_done)
+    }
+
+    /// Returns the size of the records.
+    fn store_slice(
+        &mut self,
+        batch: &mut UnfinishedBatch<'_>,
+        native: &mut Vec<u8>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<usize, RocketmqError> {
+        let (topology, settings) = (scope.cx.topology, Arc::clone(&scope.shared.settings));
+        let address = topology.address_by_id(batch.partition.address);
+        let address = address.ok_or_else(|| RocketmqError::no_topic(&batch.topic))?;
+        let (work, mut bytes) = (topology.work(), 0);
+        let slice = work.share_of(SLICE);
+        for item in BatchItems::new(&batch.items[batch.at..]).flatten() {
+            let properties = joined(item.properties, &batch.properties);
             let system = SystemProperties::of(&properties);
             let draft = MessageDraft {
-                responder,
-                permit,
+                responder: batch.responder,
+                permit: batch.permit,
                 address,
-                topic: &header.topic,
-                partition,
+                topic: &batch.topic,
+                partition: batch.partition,
                 flag: item.flag,
-                sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
-                born_timestamp: header.born_timestamp,
-                reconsume_times: storing::reconsume_times(scope.caller, header),
+                sys_flag: batch.sys_flag,
+                born_timestamp: batch.born_timestamp,
+                reconsume_times: batch.reconsume_times,
                 body: item.body,
                 properties: &properties,
                 system_properties: system,
             };
             let unique = scope.shared.unique_of(&system, scope.cx);
             let added = broker_properties(&settings, &system, &unique);
-            if let Err(refused) = storing::encode(
-                scope.caller,
-                &draft,
-                added.as_slice(),
-                scope.cx.now,
-                &mut native,
-            ) {
-                // Items already stored remain, as after a crash within a batch.
-                scope.shared.buffers.record = native;
-                if let Some(token) = token {
-                    scope.shared.pending.take(token);
-                }
-                return Err(refused.into());
+            storing::encode(scope.caller, &draft, added.as_slice(), scope.cx.now, native)?;
+            let token = batch.token.map(|it| token_map::with_part(it, batch.part));
+            self.store(&draft.store_target(DeliveryTime::Now), token, native, scope);
+            batch.part += 1;
+            batch.at += ITEM_HEADER_BYTES + item.body.len() + item.properties.len();
+            bytes += native.len();
+            let text = (item.properties.len() + batch.properties.len()) as u64;
+            work.charge(cost::BATCH_ITEM + text * cost::TEXT_BYTE + cost::bytes(native.len()));
+            if work.has_used(slice) {
+                break;
             }
-            let token = token.map(|token| token_map::with_part(token, part));
-            self.store(
-                &draft.store_target(DeliveryTime::Now),
-                token,
-                &native,
-                scope,
-            );
         }
-        scope.shared.buffers.record = native;
-        Ok(())
+        Ok(bytes)
     }
 }
 
@@ -170,14 +299,8 @@ pub fn sent_batch(
     last: MessageRef,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
-    scope.shared.buffers.message_id.clear();
-    for (at, message) in batch.messages.iter().flatten().enumerate() {
-        let comma = if at == 0 { "" } else { "," };
-        let id = scope.caller.offset_id(*message);
-        let _ = write!(scope.shared.buffers.message_id, "{comma}{id}");
-    }
     let header = SendMessageResponse {
-        msg_id: scope.shared.buffers.message_id.as_str().into(),
+        msg_id: batch.ids.as_str().into(),
         queue_id: batch.queue_id,
         queue_offset: batch.first.0 as i64,
         transaction_id: Some(batch.unique.as_str().into()),

@@ -8,6 +8,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod blocking;
+pub(crate) mod held;
 pub(crate) mod message;
 pub(crate) mod mirrored;
 pub(crate) mod recall;
@@ -29,6 +30,7 @@ use crate::connection::RocketmqScope;
 pub(crate) struct RocketmqProducer {
     /// Without deliveries.
     counters: ClientCounters,
+    held: Option<Box<held::HeldSends>>,
 }
 
 impl RocketmqProducer {

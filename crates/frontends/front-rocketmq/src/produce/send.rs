@@ -21,6 +21,7 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
 
 use super::blocking::{blocked_error, margin_error};
+use super::held::WaitingSend;
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::recall::RecallHandle;
 use super::send_target::{SendTarget, is_batch};
@@ -81,8 +82,20 @@ impl RocketmqProducer {
                 .target_of(request, &header, scope.caller.broker_group, scope.cx)?;
         let permit = permit_for(&target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
-        if is_batch(request, &header) {
-            return self.send_batch(request, &header, (target.address, permit), partition, scope);
+        let is_batch = is_batch(request, &header);
+        // All requests that have waited for a topic are executed in one call.
+        if self.must_wait(partition, scope) || is_batch && scope.cx.is_turn_over() {
+            let send = WaitingSend {
+                responder,
+                frame: request.frame.to_vec(),
+                partition,
+                is_batch,
+            };
+            self.hold_sends([send].into(), scope);
+            return Ok(());
+        }
+        if is_batch {
+            return self.send_batch(request, &header, permit, partition, scope);
         }
         let given = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, given, &scope.shared.settings)?;

@@ -4,6 +4,7 @@ mod rocketmq_access;
 mod rocketmq_acl;
 mod rocketmq_admin;
 mod rocketmq_alarms;
+mod rocketmq_batches;
 mod rocketmq_broker_groups;
 mod rocketmq_catch_up;
 mod rocketmq_client_calls;

@@ -229,6 +229,22 @@ impl TopicClient {
         it.publish_keys(*channel, (TOPICS, &self.topic), keys)
     }
 
+    /// Sends messages of one byte in one request.
+    pub fn send_batch(&mut self, count: usize, properties: &str) -> bool {
+        let Actor::Remoting(it) = &mut self.actor else {
+            unreachable!("only RocketMQ has such batches");
+        };
+        // Its size, three numbers that are zero, the body, and no properties.
+        let item = format!("\0\0\0\x17{}\0\0\0\x01x\0\0", "\0".repeat(12));
+        it.send_as(
+            RequestCode::SendBatchMessage,
+            &self.topic,
+            "0",
+            properties,
+            &item.repeat(count),
+        )
+    }
+
     /// Sends one heartbeat with a selector for each of many topics.
     pub fn select_topics(&mut self, count: usize, selector: &str) -> bool {
         let Actor::Remoting(it) = &mut self.actor else {

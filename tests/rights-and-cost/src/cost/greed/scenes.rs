@@ -47,13 +47,15 @@ pub enum Scene {
     Offsets,
     /// Subscribes with many selectors that are slow to compile, all at once.
     Selectors,
+    /// Sends a batch of many tiny messages, and one whose properties each of its messages gets.
+    Batches,
 }
 
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
         use Scene::{
-            Answers, Burst, Keys, Offsets, Output, Repeats, Selectors, Subscriptions, Transactions,
-            Uploads,
+            Answers, Batches, Burst, Keys, Offsets, Output, Repeats, Selectors, Subscriptions,
+            Transactions, Uploads,
         };
         match interface {
             Interface::Amqp => &[
@@ -80,7 +82,7 @@ impl Scene {
             Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
             Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
             Interface::Stream => &[Repeats, Uploads, Subscriptions, Output, Offsets],
-            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst, Selectors],
+            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst, Selectors, Batches],
             Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
             Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
         }
@@ -119,6 +121,12 @@ impl Scene {
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,
+            Scene::Batches => {
+                let properties = format!("p={}", "v".repeat(30_000));
+                request_once(stage, |it| {
+                    it.send_batch(15_000, "") && it.send_batch(700, &properties)
+                })?;
+            }
             Scene::Selectors => select(stage)?,
             Scene::Offsets => request_once(stage, |it| it.store_offsets(20_000))?,
         }
