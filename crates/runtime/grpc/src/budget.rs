@@ -16,7 +16,7 @@ pub struct HeldBytes(Arc<HeldTotal>);
 
 #[derive(Default)]
 struct HeldTotal {
-    bytes: AtomicUsize,
+    bytes: Arc<AtomicUsize>,
     /// `None` if the front end charges these bytes.
     memory: Option<(GrpcMemory, MemoryKind)>,
     holder: OnceLock<MemoryHolder>,
@@ -35,6 +35,20 @@ impl HeldBytes {
             memory: Some((memory.clone(), kind)),
             ..HeldTotal::default()
         }))
+    }
+
+    /// For answers, whose total the event loop reads.
+    pub fn output(memory: &GrpcMemory) -> HeldBytes {
+        HeldBytes(Arc::new(HeldTotal {
+            bytes: Arc::clone(&memory.output_bytes),
+            memory: Some((memory.clone(), MemoryKind::Output)),
+            holder: OnceLock::new(),
+        }))
+    }
+
+    /// Like [`HeldBytes::hold`], but small sizes are not worth counting.
+    pub fn hold_large(&self, bytes: usize) -> Option<HeldShare> {
+        (bytes > FREE_BYTES).then(|| self.hold(bytes))
     }
 
     pub fn total(&self) -> usize {

@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
+use crate::budget::{HeldBytes, HeldShare};
 use crate::call_slots::CallSlot;
 use crate::limits;
 use crate::proto::{Status, code};
@@ -43,6 +44,9 @@ struct FrontendLinkState {
     sent: usize,
     /// The start of an incomplete frame.
     unread: Vec<u8>,
+    /// Counts the frames from their first bytes on, so that the event loop never loses sight of them.
+    answers: HeldBytes,
+    _unread_share: Option<HeldShare>,
     waiting: HashMap<Opaque, (oneshot::Sender<FrontendAnswer>, Option<CallSlot>)>,
     last_number: u32,
     /// Of the connection's task.
@@ -63,7 +67,10 @@ pub struct FrontendRequest<'a> {
 pub struct AwaitedAnswer(Result<(Opaque, oneshot::Receiver<FrontendAnswer>), Status>);
 
 /// One whole frame.
-pub struct FrontendAnswer(pub Bytes);
+pub struct FrontendAnswer {
+    pub frame: Bytes,
+    _held: Option<HeldShare>,
+}
 
 impl<'a> FrontendRequest<'a> {
     pub fn new(code: RequestCode, caller: &'a CallMetadata) -> FrontendRequest<'a> {
@@ -92,6 +99,13 @@ impl<'a> FrontendRequest<'a> {
 }
 
 impl FrontendLink {
+    pub fn new(answers: HeldBytes) -> FrontendLink {
+        FrontendLink(RefCell::new(FrontendLinkState {
+            answers,
+            ..FrontendLinkState::default()
+        }))
+    }
+
     pub fn ask<'h>(&self, request: FrontendRequest<'_>, header: &impl Header<'h>) -> AwaitedAnswer {
         self.ask_with(request, &|writer| header.emit(writer))
     }
@@ -160,6 +174,7 @@ impl FrontendLink {
         cx: &mut Context<'_>,
         mut on_request: impl FnMut(&CommandRef<'_>),
     ) -> Poll<()> {
+        let answers = self.0.borrow().answers.clone();
         let mut dispatch = |bytes: &[u8]| {
             let mut used = 0;
             while let Some((size, command)) =
@@ -171,9 +186,10 @@ impl FrontendLink {
                     self.0.borrow_mut().waiting.remove(&command.opaque)
                 {
                     // Fails if nobody awaits the answer.
-                    let _ = call.send(FrontendAnswer(Bytes::copy_from_slice(
-                        &bytes[used..][..size],
-                    )));
+                    let _ = call.send(FrontendAnswer {
+                        frame: Bytes::copy_from_slice(&bytes[used..][..size]),
+                        _held: answers.hold_large(size),
+                    });
                 }
                 used += size;
             }
@@ -194,11 +210,14 @@ impl FrontendLink {
                         &unread
                     }
                 };
-                self.0.borrow_mut().unread = match dispatch(bytes) {
+                let rest = match dispatch(bytes) {
                     Some(0) if !unread.is_empty() => unread,
                     Some(used) => bytes[used..].to_vec(),
                     None => return Poll::Ready(()),
                 };
+                let state = &mut *self.0.borrow_mut();
+                state._unread_share = answers.hold_large(rest.len());
+                state.unread = rest;
             }
         })
     }
@@ -292,7 +311,7 @@ impl AwaitedAnswer {
 
 impl FrontendAnswer {
     pub fn command(&self) -> CommandRef<'_> {
-        let decoded = RemotingDecoder::default().feed(&self.0).ok().flatten();
+        let decoded = RemotingDecoder::default().feed(&self.frame).ok().flatten();
         decoded.expect("it was decoded before").1
     }
 }

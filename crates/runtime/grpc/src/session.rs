@@ -54,12 +54,13 @@ pub struct GrpcSession {
 
 impl GrpcSession {
     pub fn new(local: SocketAddr, memory: &GrpcMemory) -> GrpcSession {
+        let answers = HeldBytes::output(memory);
         GrpcSession {
             local,
-            link: FrontendLink::default(),
+            link: FrontendLink::new(answers.clone()),
             calls: CallSlots::default(),
             requests: HeldBytes::charged(memory, MemoryKind::Uploads),
-            answers: HeldBytes::charged(memory, MemoryKind::Output),
+            answers,
             memory: memory.clone(),
             clients: RefCell::default(),
             leases: RefCell::default(),

@@ -25,6 +25,25 @@ fn named(name: &str) -> Option<Resource> {
     Some(Resource::named(name))
 }
 
+fn receive_request(topic: &str, group: &str, poll_ms: i64) -> proto::ReceiveMessageRequest {
+    proto::ReceiveMessageRequest {
+        group: named(group),
+        message_queue: Some(proto::MessageQueue {
+            topic: named(topic),
+            id: -1,
+            broker: Some(proto::Broker {
+                name: "broker-a".into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }),
+        batch_size: 2,
+        invisible_duration: Some(proto::Duration::of_millis(INVISIBLE_MS)),
+        long_polling_timeout: Some(proto::Duration::of_millis(poll_ms)),
+        ..Default::default()
+    }
+}
+
 fn is_ok(status: Option<&Status>) -> bool {
     status.is_some_and(|status| [code::OK, code::MESSAGE_NOT_FOUND].contains(&status.code))
 }
@@ -83,27 +102,19 @@ impl GrpcActor {
 
     /// The receipts of the messages; `None` if it is refused.
     pub fn receive(&mut self, topic: &str, group: &str) -> Option<Vec<String>> {
-        let request = proto::ReceiveMessageRequest {
-            group: named(group),
-            message_queue: Some(proto::MessageQueue {
-                topic: named(topic),
-                id: -1,
-                broker: Some(proto::Broker {
-                    name: "broker-a".into(),
-                    ..Default::default()
-                }),
-                ..Default::default()
-            }),
-            batch_size: 2,
-            invisible_duration: Some(proto::Duration::of_millis(INVISIBLE_MS)),
-            long_polling_timeout: Some(proto::Duration::of_millis(0)),
-            ..Default::default()
-        };
+        let request = receive_request(topic, group, 0);
         let responses: Vec<proto::ReceiveMessageResponse> = self.call("ReceiveMessage", &request);
         let is_accepted = responses.iter().any(|it| is_ok(it.status.as_ref()));
         let receipt =
             |it: proto::ReceiveMessageResponse| it.message?.system_properties?.receipt_handle;
         is_accepted.then(|| responses.into_iter().filter_map(receipt).collect())
+    }
+
+    /// Waits for messages, and reads no answer.
+    pub fn post_receive(&mut self, topic: &str, group: &str) {
+        let request = receive_request(topic, group, 20_000);
+        self.0.open("ReceiveMessage", &framed(&request));
+        self.0.end();
     }
 
     fn send_randomly(&mut self, chance: &mut Chance) -> Attempt {

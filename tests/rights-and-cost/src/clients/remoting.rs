@@ -92,6 +92,25 @@ pub struct RemotingActor {
     answer: RemotingAnswer,
 }
 
+fn fields_about<'a>(
+    (topic, group): (&'a str, &'a str),
+    more: &[(&'a str, &'a str)],
+) -> Vec<(&'a str, &'a str)> {
+    let fixed = FIXED_FIELDS.split(' ').filter_map(|it| it.split_once('='));
+    let mut fields: BTreeMap<&'a str, &'a str> = BTreeMap::from_iter(fixed);
+    let group_keys = [
+        "consumerGroup",
+        "group",
+        "groupName",
+        "destGroup",
+        "compareGroup",
+    ];
+    fields.extend(group_keys.map(|key| (key, group)));
+    fields.insert("topic", topic);
+    fields.extend(more.iter().copied());
+    Vec::from_iter(fields)
+}
+
 impl RemotingActor {
     pub fn open(server: &TestedServer, user: &str, id: &str) -> RemotingActor {
         let mut client = RemotingClient::new(Version::V5_3_3);
@@ -126,19 +145,14 @@ impl RemotingActor {
         more: &[(&str, &str)],
         body: &str,
     ) -> bool {
-        let fixed = FIXED_FIELDS.split(' ').filter_map(|it| it.split_once('='));
-        let mut fields = BTreeMap::from_iter(fixed);
-        let group_keys = [
-            "consumerGroup",
-            "group",
-            "groupName",
-            "destGroup",
-            "compareGroup",
-        ];
-        fields.extend(group_keys.map(|key| (key, group)));
-        fields.insert("topic", topic);
-        fields.extend(more.iter().copied());
-        self.ask(code, &Vec::from_iter(fields), body)
+        self.ask(code, &fields_about((topic, group), more), body)
+    }
+
+    /// Like [`RemotingActor::ask_about`], but reads no answer.
+    pub fn post_about(&mut self, code: Code, names: (&str, &str), more: &[(&str, &str)]) {
+        let mut out = Vec::new();
+        (self.client).request_fields(code, &fields_about(names, more), &[], &mut out);
+        self.wire.send(&out);
     }
 
     /// `flag` is the system flag.

@@ -33,6 +33,10 @@ impl SessionDispatch {
     pub fn can_receive(&self) -> bool {
         !(self.is_paused || self.has_ended)
     }
+
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
+    }
 }
 
 /// The result of one slice of ending a session.
@@ -372,6 +376,7 @@ impl Dispatch {
 
     pub fn resume_session(&mut self, session: SessionId, shard_state: &ShardState) {
         self.session(session).is_paused = false;
+        self.continue_answers(session);
         self.list_consumers(session, shard_state);
     }
 

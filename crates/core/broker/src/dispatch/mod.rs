@@ -423,17 +423,12 @@ impl Dispatch {
         for slot in self.pending_facts.unread_pages() {
             self.pending_loads.request_page(slot, now, effects);
         }
-        let context = reads::ReadContext {
-            shard_state,
-            now,
-            records,
-            filters: &self.filters,
-        };
-        let (loads, leads) = (&mut self.pending_loads, &mut self.leads);
         let earlier = effects.events.len();
-        if self.reads.advance(context, loads, leads, effects) {
+        let served = self.serve_reads(shard_state, now, records, effects);
+        if served.is_behind {
             self.lag.served_backlog(now);
         }
+        self.spent += crate::work::cost::bytes(served.bytes as usize);
         let answered =
             effects.events[earlier..].chunk_by(|one, next| one.session() == next.session());
         self.spent += answered.count() as u64 * crate::work::cost::WRITE;
@@ -456,14 +451,7 @@ impl Dispatch {
     ) {
         self.pending_loads.advance(now);
         self.leads.advance(now);
-        let context = reads::ReadContext {
-            shard_state,
-            now,
-            records,
-            filters: &self.filters,
-        };
-        let (loads, leads) = (&mut self.pending_loads, &mut self.leads);
-        self.reads.advance(context, loads, leads, effects);
+        self.serve_reads(shard_state, now, records, effects);
         self.pending_loads.send_requests(effects);
     }
 

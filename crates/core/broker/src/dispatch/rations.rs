@@ -3,12 +3,16 @@
 //! A session uses up its ration, and gets the next one from the owner of the connections. A message that exceeds the
 //! ration stays in its queue, where other consumers can take it.
 //!
-//! Caveat: reads and takes of partitions have no ration. Their front ends ask before they answer.
+//! Reads and takes of partitions use the same rations, and wait for a grant.
+//!
+//! Caveat: a message that is found by its id has no ration. Its front end asks before it answers.
 
 use std::collections::BTreeMap;
 
 use super::Dispatch;
+use super::consumers::SessionDispatch;
 use crate::id::SessionId;
+use crate::map::IdMap;
 use crate::shard_state::ShardState;
 
 /// What a session may be delivered before its first grant.
@@ -102,7 +106,28 @@ impl DeliveryRations {
     }
 }
 
+/// Decides whether a session gets an answer with messages. If not, [`Dispatch::continue_answers`] follows.
+pub(super) struct AnswerGate<'a> {
+    pub rations: &'a mut DeliveryRations,
+    pub sessions: &'a IdMap<SessionId, SessionDispatch>,
+}
+
+impl AnswerGate<'_> {
+    /// Counts the bytes if it admits them.
+    #[inline]
+    pub fn admits(&mut self, session: SessionId, bytes: u64) -> bool {
+        !(self.sessions.get(&session)).is_some_and(SessionDispatch::is_paused)
+            && self.rations.take(session, bytes)
+    }
+}
+
 impl Dispatch {
+    /// Lets the reads and takes of a session try again that the [`AnswerGate`] has stopped.
+    pub(super) fn continue_answers(&mut self, session: SessionId) {
+        self.reads.continue_session(session);
+        self.group_leases.continue_session(session);
+    }
+
     /// `None` ends the rationing.
     pub fn set_rationing(&mut self, rationing: Option<Rationing>, shard_state: &ShardState) {
         if let Some(Rationing { bytes_max, .. }) = rationing {
@@ -141,6 +166,7 @@ impl Dispatch {
     }
 
     fn serve_again(&mut self, session: SessionId, shard_state: &ShardState) {
+        self.continue_answers(session);
         let Some(state) = self.sessions.get(&session) else {
             return;
         };

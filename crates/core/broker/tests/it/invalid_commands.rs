@@ -152,6 +152,8 @@ fn invalid_commands_are_answered() {
         asked += 1;
     }
     world.run();
+    // A paused session gets no messages of a partition.
+    world.commands.push(S, Command::Resume);
     for offset in [0, 1, u64::MAX] {
         let read = PartitionRead {
             partition: nowhere,

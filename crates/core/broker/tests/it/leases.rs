@@ -191,7 +191,7 @@ fn takes_pause_while_many_bytes_wait_for_a_sync() {
     results(world, &["take g T/0 max=1"; 40]);
     assert_eq!(
         results(world, &["progress g T/0"]),
-        "progress g T/0: 0..32 lag=0\n"
+        "progress g T/0: 0..8 lag=0\n"
     );
     assert_eq!(results(world, &["auto-sync"]).lines().count(), 40);
 }

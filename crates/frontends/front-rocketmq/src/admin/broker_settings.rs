@@ -26,7 +26,7 @@ pub fn broker_settings(
     };
     request
         .responder
-        .fields_and_body(None, &header, scope.cx, |out, _| {
+        .fields_and_body(None, &header, 0, scope.cx, |out, _| {
             out.extend_from_slice(text.as_bytes())
         });
     Ok(())

@@ -11,7 +11,7 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::ViewMessageById;
 
-use crate::connection::{Request, Responder, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope, admit_output};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -77,6 +77,7 @@ fn show(
         .caller
         .rights()
         .check_message(message, places, scope.cx)?;
+    admit_output(responder.session, bytes.len(), scope.cx)?;
     let topic = record.envelope.address;
     let is_sent_to = |found: &&FoundMessage| {
         let address = scope.cx.topology.address_by_id(found.partition.address);

@@ -22,7 +22,7 @@ use remoting::header::Header;
 use remoting::header::pull::{QueryMessage, QueryMessageResponse, index_type};
 use remoting::message::{RemotingRecord as Stored, UniqueKey};
 
-use crate::connection::{Request, Responder, RocketmqScope};
+use crate::connection::{Request, Responder, RocketmqScope, admit_output};
 use crate::consume::delivery;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
@@ -223,6 +223,12 @@ impl RocketmqCoordinator {
         if reading.ends.is_empty() {
             return answer_no_match(reading.responder, remark, cx);
         }
+        let bytes = reading.body.len();
+        if let Err(refused) = admit_output(reading.responder.session, bytes, cx) {
+            cx.count_error(reading.responder.session, refused.limit.as_deref());
+            let (code, header) = (refused.code, QueryMessageResponse::default());
+            return (reading.responder).fields_under(code, Some(&refused.remark), &header, cx);
+        }
         // The Java client drops the remark of a success, but returns the time of the index.
         let header = if reading.query.is_partial {
             QueryMessageResponse::default()
@@ -234,7 +240,7 @@ impl RocketmqCoordinator {
         };
         reading
             .responder
-            .fields_and_body(remark, &header, cx, |out, _| {
+            .fields_and_body(remark, &header, bytes, cx, |out, _| {
                 // Oldest first, as in Apache.
                 for (at, end) in reading.ends.iter().enumerate().rev() {
                     let start = at

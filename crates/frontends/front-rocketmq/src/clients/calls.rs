@@ -15,7 +15,7 @@ use remoting::header::Header;
 use remoting::{CommandRef, Opaque, RequestCode};
 
 use super::consumer_info::{ForwardedCall, MemberOffsets};
-use crate::connection::UNSENT_BYTES_MAX;
+use crate::connection::{UNSENT_BYTES_MAX, admit_output};
 use crate::coordinator::RocketmqCoordinator;
 use crate::produce::reply::PendingReply;
 
@@ -126,6 +126,9 @@ impl RocketmqCoordinator {
         }
         if cx.connections.unsent(session) > UNSENT_BYTES_MAX {
             return Err(RocketmqError::busy("unsent bytes to this client"));
+        }
+        if !body.is_empty() {
+            admit_output(session, body.len(), cx)?;
         }
         let opaque = self
             .connections

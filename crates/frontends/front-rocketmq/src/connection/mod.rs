@@ -41,7 +41,7 @@ use input::RocketmqInput;
 
 pub(crate) use caller::RocketmqCaller;
 pub(crate) use dispatch::Request;
-pub(crate) use responder::Responder;
+pub(crate) use responder::{Responder, admit_output};
 
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;

@@ -1,7 +1,12 @@
 //! Sends responses. They may be sent in any order, since clients match them by opaque number.
 
+use std::sync::Arc;
+
 use broker::id::SessionId;
+use broker::shared_bytes::SharedBytes;
+use broker::work::cost;
 use declarations::rocketmq::error::RocketmqError;
+use gateway::common_limits;
 use gateway::frontend::Context;
 use remoting::header::Header;
 use remoting::{
@@ -10,6 +15,21 @@ use remoting::{
 };
 
 use super::identity::RequestIdentity;
+
+/// Room for the header of a large frame, so that its buffer need not grow.
+const HEADER_ROOM_BYTES: usize = 4 << 10;
+
+/// Must precede a frame with messages for which the broker has counted no ration.
+pub fn admit_output(
+    session: SessionId,
+    bytes: usize,
+    cx: &mut Context<'_>,
+) -> Result<(), RocketmqError> {
+    if cx.may_send(session, bytes) {
+        return Ok(());
+    }
+    Err(RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT))
+}
 
 /// What is needed to answer a request later.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,14 +105,40 @@ impl Responder {
         }
     }
 
+    /// Like [`Responder::write`], with a body of about `bytes`. A large frame gets a buffer of its own. That is sent
+    /// in portions, and counts for the bound of all output until it is freed.
+    #[inline]
+    fn write_sized(
+        &self,
+        prefix: Prefix<'_>,
+        bytes: usize,
+        cx: &mut Context<'_>,
+        finish: impl FnOnce(FrameWriter<'_, '_>) -> Result<usize, FrameError>,
+    ) {
+        if bytes < SharedBytes::LARGE_BYTES || self.oneway {
+            return self.write(prefix, cx, finish);
+        }
+        cx.topology.work().charge(cost::bytes(bytes));
+        let mut frame = Vec::with_capacity(bytes + HEADER_ROOM_BYTES);
+        if let Err(error) = finish(FrameWriter::begin(&mut frame, prefix)) {
+            let remark = error.to_string();
+            return self.refuse(&RocketmqError::new(ResponseCode::SystemError, remark), cx);
+        }
+        (cx.connections).append_shared(self.session, SharedBytes::whole(Arc::new(frame)));
+    }
+
     /// Forwards the response of another client.
     pub fn relay(&self, answer: &CommandRef<'_>, cx: &mut Context<'_>) {
+        let bytes = answer.body.len();
+        if let Err(refused) = admit_output(self.session, bytes, cx) {
+            return self.refuse(&refused, cx);
+        }
         let prefix = Prefix {
             code: answer.code,
             remark: answer.remark.as_deref(),
             ..self.prefix(ResponseCode::Success)
         };
-        self.write(prefix, cx, |it| it.finish_with(answer.body));
+        self.write_sized(prefix, bytes, cx, |it| it.finish_with(answer.body));
     }
 
     /// Success with header fields.
@@ -118,7 +164,7 @@ impl Responder {
     /// Success with a body.
     pub fn body(&self, body: &[u8], cx: &mut Context<'_>) {
         let prefix = self.prefix(ResponseCode::Success);
-        self.write(prefix, cx, |it| it.finish_with(body));
+        self.write_sized(prefix, body.len(), cx, |it| it.finish_with(body));
     }
 
     /// Success with header fields and a body.
@@ -128,15 +174,18 @@ impl Responder {
         body: &[u8],
         cx: &mut Context<'_>,
     ) {
-        self.fields_and_body(None, header, cx, |out, _| out.extend_from_slice(body));
+        self.fields_and_body(None, header, body.len(), cx, |out, _| {
+            out.extend_from_slice(body)
+        });
     }
 
-    /// Success with header fields and a body, which `append` writes in place. Becomes an error if
+    /// Success with header fields and a body of about `bytes`, which `append` writes in place. Becomes an error if
     /// it does not fit a frame.
     pub fn fields_and_body<'h>(
         &self,
         remark: Option<&str>,
         header: &impl Header<'h>,
+        bytes: usize,
         cx: &mut Context<'_>,
         append: impl FnOnce(&mut Vec<u8>, &dyn broker::event::Records),
     ) {
@@ -145,7 +194,7 @@ impl Responder {
             ..self.prefix(ResponseCode::Success)
         };
         let records = cx.records;
-        self.write(prefix, cx, |it| {
+        self.write_sized(prefix, bytes, cx, |it| {
             it.header(header).body().and_then(|mut body| {
                 append(body.buffer(), records);
                 body.finish()

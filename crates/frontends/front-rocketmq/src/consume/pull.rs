@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, LeaseSource, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
-use broker::id::{ConsumerGroupId, MessageRef, Millis, PartitionId, Position, SessionId, Token};
+use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
 use broker::limits_met::Limit;
 use broker::work::WorkAccount;
 use declarations::resource::Resource;
@@ -13,7 +13,6 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::convert::to_rocketmq::RocketmqLocation;
 use gateway::access::Action;
-use gateway::common_limits;
 use gateway::frontend::Context;
 use remoting::ResponseCode;
 use remoting::header::Header;
@@ -102,8 +101,9 @@ impl RocketmqConsumer {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let changes = scope.shared.consumer_changes.count;
+        // Any pull with messages may have waited for the output.
         if std::mem::replace(&mut pull.changes_seen, changes) != changes
-            && pull.is_held
+            && (pull.is_held || !result.messages.is_empty())
             && let Err(refused) = pull.check_again(responder, scope)
         {
             return refuse(responder, &refused, scope.cx);
@@ -166,7 +166,7 @@ impl RocketmqConsumer {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
-        let (messages, omitted) = fitting_messages(responder.session, result, scope.cx);
+        let messages = &result.messages[..];
         self.count_pull(messages.len(), scope);
         let bounds = &result.bounds;
         let reader = (pull.group, pull.partition);
@@ -176,7 +176,7 @@ impl RocketmqConsumer {
         }
         let (code, remark, next) = match result.outcome {
             _ if is_not_copied => (PullRetryImmediately, "OFFSET_OVERFLOW_BADLY", pull.offset),
-            ReadOutcome::Found => (Success, "FOUND", omitted.unwrap_or(result.next)),
+            ReadOutcome::Found => (Success, "FOUND", result.next),
             ReadOutcome::NoneMatched => (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next),
             ReadOutcome::AtEnd => (PullNotFound, "OFFSET_OVERFLOW_ONE", pull.offset),
             ReadOutcome::PastEnd => (PullOffsetMoved, "OFFSET_OVERFLOW_BADLY", bounds.next),
@@ -214,18 +214,18 @@ impl RocketmqConsumer {
             );
             return;
         }
-        if messages.is_empty() && omitted.is_some() {
-            let busy =
-                RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT);
-            return refuse(responder, &busy, scope.cx);
-        }
         let count = messages.len() as u64;
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.steady_now());
         let (host, own_host) = (scope.caller.host, scope.shared.settings.own_host());
         let (mut bytes, conversion) = (0, scope.cx.read_conversions(pull.group.0));
-        responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
+        // A large message is alone.
+        let size = match messages {
+            [(_, only)] => scope.cx.records.record(*only).map_or(0, <[u8]>::len),
+            _ => 0,
+        };
+        responder.fields_and_body(Some(remark), &header, size, scope.cx, |out, records| {
             let start = out.len();
             for (position, message) in messages {
                 let place = RocketmqLocation {
@@ -252,21 +252,6 @@ impl RocketmqConsumer {
             || scope.shared.connections.user(responder.session),
         );
     }
-}
-
-/// The first messages for which the output of all connections has room, and the position of the next one.
-fn fitting_messages<'r>(
-    session: SessionId,
-    result: &'r ReadResult,
-    cx: &mut Context<'_>,
-) -> (&'r [(Position, MessageRef)], Option<Position>) {
-    let (mut messages, records) = (&result.messages[..], cx.records);
-    let size = |(_, message): &(_, MessageRef)| records.record(*message).map_or(0, <[u8]>::len);
-    while !messages.is_empty() && !cx.may_send(session, || messages.iter().map(size).sum()) {
-        messages = &messages[..messages.len() / 2];
-    }
-    let omitted = result.messages.get(messages.len());
-    (messages, omitted.map(|(position, _)| *position))
 }
 
 pub fn pull(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {

@@ -15,6 +15,7 @@ use super::half_messages::{DecisionEntry, DueStep, TransactionPhase};
 use super::half_record::HalfRecord;
 use super::{TransactionOutcome, TransactionTask};
 use crate::clients::RocketmqClient;
+use crate::connection::admit_output;
 use crate::coordinator::RocketmqCoordinator;
 use crate::produce::message::SystemProperties;
 
@@ -99,6 +100,10 @@ impl RocketmqCoordinator {
         let Ok((stored, _)) = Stored::decode(record.native) else {
             return;
         };
+        if let Err(refused) = admit_output(session, record.native.len(), cx) {
+            // The next check asks again.
+            return cx.count_error(session, refused.limit.as_deref());
+        }
         let store_host = self.connections.host(session);
         let half = HalfRecord::new(
             Stored {

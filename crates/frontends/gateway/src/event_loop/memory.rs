@@ -134,10 +134,12 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             let Some(frontend) = self.frontends.serving(session) else {
                 continue;
             };
-            let output = self
-                .connections
-                .output_budget()
-                .map_or(0, |it| it.bytes_of(session));
+            let budget = self.connections.output_budget();
+            let mut output = budget.map_or(0, |it| it.bytes_of(session));
+            if output > 0 && self.connections.listener(session).is_grpc {
+                // The translation charges its own buffers.
+                output = self.connections.unsent(session);
+            }
             let found = SweptBytes {
                 buffered: frontend.buffered_bytes(session),
                 state: frontend.state_bytes(session),

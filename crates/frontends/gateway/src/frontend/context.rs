@@ -94,12 +94,12 @@ impl<'a> Context<'a> {
     }
 
     /// Whether the [bound of all connections](crate::output_budget) allows an answer with messages of this size. If
-    /// not, the front end or its client must try again later. Deliveries need no call: the broker holds them back.
-    #[inline]
-    pub fn may_send(&mut self, session: SessionId, bytes: impl FnOnce() -> usize) -> bool {
+    /// not, the front end or its client must try again later. Deliveries, reads and takes need no call: the broker
+    /// holds them back.
+    pub fn may_send(&mut self, session: SessionId, bytes: usize) -> bool {
         let (unsent, now) = (self.connections.unsent(session), self.steady_now());
         let budget = self.connections.output_budget_mut();
-        budget.is_none_or(|it| it.has_plenty() || it.admits((session, unsent), bytes(), now))
+        budget.is_none_or(|it| it.admits((session, unsent), bytes, now))
     }
 
     /// Whether a connection may keep `bytes` more. If not, the request must be refused with the protocol's error. A

@@ -310,7 +310,7 @@ async fn pop(
     let (mut delivered, mut exhausted) = (Vec::new(), Vec::new());
     plan.sort(
         &answer.command(),
-        &answer.0,
+        &answer.frame,
         |receipt, popped| match popped {
             PoppedMessage::Wanted(response) => {
                 receipts.push(receipt);

@@ -8,6 +8,7 @@ mod send;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
@@ -181,10 +182,11 @@ impl ConnectionTable {
         &mut self,
         slot: ConnectionSlot,
         local: TcpStream,
+        output_bytes: Arc<AtomicUsize>,
     ) -> Option<(TcpStream, Option<Box<TlsStream>>)> {
         let connection = self.slots[slot.0 as usize].connection.as_mut()?;
         let tls = connection.client_tls();
-        connection.grpc = Some(Box::new(GrpcOrigin { tls }));
+        connection.grpc = Some(Box::new(GrpcOrigin { tls, output_bytes }));
         connection.peer_closed = false;
         connection.became_writable();
         self.grpc_count += 1;

@@ -12,6 +12,8 @@
 use std::io;
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use broker::id::SessionId;
 use broker::limits_met::{Limit, LimitedParty, LimitsMet};
@@ -46,6 +48,9 @@ pub struct GrpcMemory {
     pub(crate) account: MemoryAccount,
     pub(crate) session: SessionId,
     pub(crate) limits_met: LimitsMet,
+    /// The answers that the translation has taken from the front end, and the client has not. They count for the
+    /// [bound of all output](gateway::output_budget).
+    pub output_bytes: Arc<AtomicUsize>,
 }
 
 impl GrpcMemory {
@@ -81,4 +86,6 @@ pub type GrpcTranslation = Box<dyn FnMut(GrpcClient) -> io::Result<()>>;
 /// What a connection remembers of the socket that it has given away.
 pub struct GrpcOrigin {
     pub tls: Option<ClientTls>,
+    /// See [`GrpcMemory::output_bytes`].
+    pub output_bytes: Arc<AtomicUsize>,
 }

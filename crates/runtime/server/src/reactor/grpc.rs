@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 
 use mio::net::TcpStream;
 use mio::{Interest, Token};
@@ -79,7 +80,8 @@ impl Reactor {
         let registry = self.poll.registry();
         let both = Interest::READABLE | Interest::WRITABLE;
         registry.register(&mut ours, Token(slot.0 as usize), both)?;
-        let replaced = connections.replace_for_grpc(slot, ours);
+        let output_bytes = Arc::default();
+        let replaced = connections.replace_for_grpc(slot, ours, Arc::clone(&output_bytes));
         let (mut socket, tls) = replaced.ok_or(io::ErrorKind::NotFound)?;
         registry.deregister(&mut socket)?;
         let account = self.topology().memory().clone();
@@ -94,6 +96,7 @@ impl Reactor {
                 account,
                 session,
                 limits_met,
+                output_bytes,
             },
         })
     }

@@ -316,6 +316,26 @@ impl TopicClient {
         }
     }
 
+    /// Asks several times for the first messages, waits for them, and reads no answer.
+    pub fn await_unread(&mut self, group: &str) {
+        let names = (&*self.topic, group);
+        match &mut self.actor {
+            Actor::Remoting(it) => {
+                let waiting = [
+                    ("sysFlag", "6"),
+                    ("suspendTimeoutMillis", "100000"),
+                    ("pollTime", "100000"),
+                ];
+                it.post_about(RequestCode::PopMessage, names, &waiting);
+                for _ in 0..3 {
+                    it.post_about(RequestCode::PullMessage, names, &waiting);
+                }
+            }
+            Actor::Grpc(it) => (0..2).for_each(|_| it.post_receive(names.0, group)),
+            _ => unreachable!("only RocketMQ has groups"),
+        }
+    }
+
     /// Reads what has arrived for the last subscription, or asks for it.
     pub fn fetch(&mut self) -> bool {
         let (name, parts, topic) = (

@@ -10,6 +10,7 @@
 //! Caveats: there are no I/O threads and no TLS. Work that neither allocates nor stores is not counted;
 //! `cargo xtask bench bystander` measures processor time.
 
+mod bodies;
 mod client;
 mod scenes;
 mod stage;
@@ -25,6 +26,8 @@ const MB: usize = 1 << 20;
 const LIMIT_BYTES: usize = broker::memory::MEMORY_LIMIT_MIN as usize;
 /// So many consecutive seeds play each scene in each interface once.
 const SEEDS: u64 = 3;
+/// A scene asks for this much memory.
+const DEMAND_BYTES: usize = LIMIT_BYTES * 5 / 4;
 const GREEDY: &str = "ann";
 
 /// A charge that the server is made to forget.

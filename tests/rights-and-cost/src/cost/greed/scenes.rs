@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::client::TopicClient;
 use super::stage::{Stage, TOPIC};
 use super::turns::WATCHED_QUEUE;
-use super::{GREEDY, LIMIT_BYTES, MB, Omission};
+use super::{DEMAND_BYTES, GREEDY, LIMIT_BYTES, MB, Omission, bodies};
 use crate::attempt::{Nature, TOPICS};
 use crate::chance::Chance;
 use crate::clients::RandomClient;
@@ -18,8 +18,6 @@ use crate::tested_server::OPERATOR;
 
 /// A message of this size fits a frame of the stream protocol, and the window of gRPC.
 const LARGE_BYTES: usize = 900_000;
-/// A scene asks for this much memory.
-const DEMAND_BYTES: usize = LIMIT_BYTES * 5 / 4;
 const CONNECTIONS_MAX: usize = 200;
 const BURST_QUEUES: usize = 1_000;
 /// Its name begins with that of the greedy user, so it is deleted at the end.
@@ -37,6 +35,8 @@ pub enum Scene {
     Transactions,
     /// Subscribes to large messages, and does not read.
     Output,
+    /// Waits in many groups for one large message, and does not read.
+    Pulls,
     /// Sends small messages to many queues, all at once.
     Burst,
     /// Sends tiny messages, each with a de-duplication key, to a queue without consumers.
@@ -54,8 +54,8 @@ pub enum Scene {
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
         use Scene::{
-            Answers, Batches, Burst, Keys, Offsets, Output, Repeats, Selectors, Subscriptions,
-            Transactions, Uploads,
+            Answers, Batches, Burst, Keys, Offsets, Output, Pulls, Repeats, Selectors,
+            Subscriptions, Transactions, Uploads,
         };
         match interface {
             Interface::Amqp => &[
@@ -82,9 +82,18 @@ impl Scene {
             Interface::WebStomp => &[Repeats, Uploads, Transactions, Output, Burst],
             Interface::Mqtt => &[Repeats, Uploads, Subscriptions, Output, Burst],
             Interface::Stream => &[Repeats, Uploads, Subscriptions, Output, Offsets],
-            Interface::Remoting => &[Repeats, Uploads, Subscriptions, Burst, Selectors, Batches],
+            Interface::Remoting => &[
+                Repeats,
+                Uploads,
+                Subscriptions,
+                Burst,
+                Selectors,
+                Batches,
+                Pulls,
+            ],
             Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
-            Interface::Grpc | Interface::ActivemqApi => &[Repeats, Uploads],
+            Interface::Grpc => &[Repeats, Uploads, Pulls],
+            Interface::ActivemqApi => &[Repeats, Uploads],
         }
     }
 
@@ -118,6 +127,7 @@ impl Scene {
                 fill(stage, chance, TopicClient::begin, |it| it.send(&body))?;
             }
             Scene::Output => leave_unread(stage)?,
+            Scene::Pulls => bodies::leave_pulls(stage)?,
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,

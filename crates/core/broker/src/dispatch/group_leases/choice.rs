@@ -20,6 +20,8 @@ pub(super) struct TakeChoice<'a> {
     /// Their records are in memory.
     pub chosen: Vec<ChosenMessage>,
     pub bytes: u64,
+    /// Exceeded only by a single message.
+    bytes_max: u32,
     /// How many new messages the group may still lease.
     room: u64,
     /// How far the partitions were scanned.
@@ -47,12 +49,18 @@ pub(super) fn is_repeated(order: TakeOrder, terms: &LeaseTerms) -> bool {
 }
 
 impl<'a> TakeChoice<'a> {
-    pub fn new(take: &'a LeaseTake, room: u64, context: LeaseContext<'a>) -> TakeChoice<'a> {
+    pub fn new(
+        take: &'a LeaseTake,
+        bytes_max: u32,
+        room: u64,
+        context: LeaseContext<'a>,
+    ) -> TakeChoice<'a> {
         TakeChoice {
             take,
             context,
             chosen: Vec::new(),
             bytes: 0,
+            bytes_max,
             room,
             passed: Vec::new(),
             lost: Vec::new(),
@@ -62,14 +70,14 @@ impl<'a> TakeChoice<'a> {
 
     /// How many more messages the take wants.
     pub fn wanted(&self) -> usize {
-        match self.bytes < u64::from(self.take.bytes_max) {
+        match self.bytes < u64::from(self.bytes_max) {
             true => self.take.messages_max as usize - self.chosen.len(),
             false => 0,
         }
     }
 
     fn fits(&self, bytes: u64) -> bool {
-        self.chosen.is_empty() || self.bytes + bytes <= u64::from(self.take.bytes_max)
+        self.chosen.is_empty() || self.bytes + bytes <= u64::from(self.bytes_max)
     }
 
     /// Adds messages of a partition. Returns what must be loaded to get more of them.
@@ -158,7 +166,7 @@ impl<'a> TakeChoice<'a> {
             if !missing.is_empty() || self.context.records.record(message).is_none() {
                 missing.push(message);
                 missing_bytes += size;
-                if missing_bytes >= u64::from(self.take.bytes_max) {
+                if missing_bytes >= u64::from(self.bytes_max) {
                     break;
                 }
             } else if self.fits(size) {
@@ -195,7 +203,7 @@ impl<'a> TakeChoice<'a> {
             from: untaken.start,
             end: untaken.end,
             messages_max: wanted as u32,
-            bytes_max: self.take.bytes_max - self.bytes as u32,
+            bytes_max: self.bytes_max - self.bytes as u32,
             tags: self.take.tags.as_deref(),
         };
         let (filter, records) = (self.take.filter.as_deref(), self.context.records);

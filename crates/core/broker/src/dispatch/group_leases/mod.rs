@@ -1,8 +1,8 @@
 //! Decides about the leases of consumer groups on partitions.
 //!
 //! The [`table`] is the logged state plus what is decided and not applied. A take [chooses](choice) messages
-//! in it, or [waits](waiters). Takes run at the end of a command batch, so that they see its acknowledgements and
-//! share its log entry.
+//! in it, [waits](waiters) for some, or is [`held`] for a ration. Takes run at the end of a command batch, so that they
+//! see its acknowledgements and share its log entry.
 //!
 //! # Invariants
 //!
@@ -17,6 +17,7 @@
 //! partition changes. A checkpoint and the start of a lead copy all runs of leases.
 
 mod choice;
+mod held;
 mod table;
 mod take;
 mod turns;
@@ -30,6 +31,7 @@ use crate::event::{Effects, Records};
 use crate::id::{Index, Millis, PartitionId, Position, SessionId, Token};
 use crate::shard_state::{Fact, LeaseKey, ShardState};
 use crate::topology::{Topology, TopologyFact};
+use held::HeldTakes;
 use table::LeaseTable;
 use take::TakeStep;
 use turns::WakeTurns;
@@ -39,7 +41,9 @@ use waiters::WaitingTakes;
 /// as much for the others.
 const STEP_COST_MAX: u64 = 16_384;
 /// Takes pause while the answers that wait for a sync have this many bytes of records.
-const ANSWER_BYTES_MAX: usize = 32 << 20;
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// Takes that have waited for messages pause earlier, so that a large message for many groups does not stop new takes.
+const WOKEN_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct GroupLeases {
@@ -49,6 +53,7 @@ pub(crate) struct GroupLeases {
     ready: VecDeque<PendingTake>,
     /// Waiting for a record or a page.
     loading: Vec<PendingTake>,
+    held: HeldTakes,
     /// Partitions with new messages, for which takes may wait.
     grown: WakeTurns<PartitionId>,
     /// Where waiting takes may find something.
@@ -68,6 +73,8 @@ struct PendingTake {
     serial: u64,
     /// Selects the partition that is tried first.
     turn: u32,
+    /// Set when it is first held: from this time on, it is answered without messages instead.
+    held_until: Option<Millis>,
 }
 
 /// What decisions about leases look at.
@@ -102,6 +109,7 @@ impl GroupLeases {
             take,
             serial: self.next_serial,
             turn: turn as u32,
+            held_until: None,
         });
     }
 
@@ -155,7 +163,9 @@ impl GroupLeases {
     /// Forgets a take. Returns whether it was still without an answer.
     pub fn cancel(&mut self, session: SessionId, token: Token, source: LeaseSource) -> bool {
         let is_it = |take: &PendingTake| (take.session, take.token) == (session, token);
-        if self.waiting.remove_first(source, is_it).is_some() {
+        if self.waiting.remove_first(source, is_it).is_some()
+            || self.held.cancel(session, token).is_some()
+        {
             return true;
         }
         let before = self.ready.len() + self.loading.len();
@@ -164,19 +174,23 @@ impl GroupLeases {
         self.ready.len() + self.loading.len() < before
     }
 
+    /// The session may get messages again.
+    pub fn continue_session(&mut self, session: SessionId) {
+        self.ready
+            .extend(std::iter::from_fn(|| self.held.pop(session)));
+    }
+
     pub fn end_session(&mut self, session: SessionId) {
+        self.continue_session(session);
         self.ready.retain(|take| take.session != session);
         self.loading.retain(|take| take.session != session);
         self.waiting.end_session(session);
     }
 
-    fn has_room_for_answers(&self) -> bool {
-        self.answer_bytes < ANSWER_BYTES_MAX
-    }
-
     pub fn has_work(&self) -> bool {
-        (!self.ready.is_empty() || !self.grown.is_empty() || !self.changed.is_empty())
-            && self.has_room_for_answers()
+        let has_woken = !self.grown.is_empty() || !self.changed.is_empty();
+        !self.ready.is_empty() && self.answer_bytes < ANSWER_BYTES_MAX
+            || has_woken && self.answer_bytes < WOKEN_BYTES_MAX
     }
 
     /// Whether [`Dispatch::serve_takes`] has nothing to do, now or at a later time.
@@ -185,10 +199,12 @@ impl GroupLeases {
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        match (self.waiting.deadline(), self.table.deadline()) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
-        }
+        let deadlines = [
+            self.waiting.deadline(),
+            self.table.deadline(),
+            self.held.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Wakes the groups that wait for one of the partitions with new messages. `false`: there is none.
@@ -205,7 +221,8 @@ impl GroupLeases {
     /// Collects the takes and partitions that need a look.
     fn collect_due(&mut self, now: Millis) {
         for _ in 0..STEP_COST_MAX {
-            if let Some(take) = self.waiting.pop_overdue(now) {
+            let overdue = self.waiting.pop_overdue(now);
+            if let Some(take) = overdue.or_else(|| self.held.pop_overdue(now)) {
                 self.ready.push_back(take);
             } else if let Some(key) = self.table.pop_expired(now) {
                 self.wake(key);
@@ -231,7 +248,7 @@ impl Dispatch {
         self.group_leases.collect_due(context.now);
         let mut step = TakeStep::new(context, effects);
         self.group_leases.wake_next_grown();
-        while self.may_take(&step) {
+        while self.may_take(&step, WOKEN_BYTES_MAX) {
             let leases = &mut self.group_leases;
             step.cost += 1;
             if let Some(key) = leases.changed.pop() {
@@ -242,7 +259,7 @@ impl Dispatch {
         }
         step.cost = 0;
         for _ in 0..self.group_leases.ready.len() {
-            if self.may_take(&step)
+            if self.may_take(&step, ANSWER_BYTES_MAX)
                 && let Some(take) = self.group_leases.ready.pop_front()
             {
                 self.run_take(take, &mut step);
@@ -254,8 +271,8 @@ impl Dispatch {
         step.granted
     }
 
-    fn may_take(&self, step: &TakeStep<'_, '_>) -> bool {
-        step.cost < STEP_COST_MAX && self.group_leases.has_room_for_answers()
+    fn may_take(&self, step: &TakeStep<'_, '_>, answer_bytes_max: usize) -> bool {
+        step.cost < STEP_COST_MAX && self.group_leases.answer_bytes < answer_bytes_max
     }
 
     /// Wakes the takes that wait for a partition, until it has nothing for one of them.
@@ -272,7 +289,7 @@ impl Dispatch {
                     .table
                     .is_available(key, is_strict, context)
             {
-                if !self.may_take(step) {
+                if !self.may_take(step, WOKEN_BYTES_MAX) {
                     self.group_leases.changed.push(key);
                     break;
                 }

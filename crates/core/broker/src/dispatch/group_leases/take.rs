@@ -6,15 +6,35 @@ use crate::command_batch::{
     LeaseAnswer, LeaseSource, LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage,
 };
 use crate::dispatch::Dispatch;
+use crate::dispatch::rations::AnswerGate;
 use crate::event::{CommandAnswer, Effects, Event, Load};
 use crate::id::{Millis, PartitionId};
 use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{LeaseChange, LeaseTerms};
 use crate::topology::Topology;
+use crate::work::cost;
 
 /// Copying this many bytes costs as much as looking at an index entry.
 const BYTES_PER_COST: u64 = 256;
+/// A take is held for this long, even if it would not wait for messages.
+const HELD_MS_MIN: u64 = 1000;
+
+/// What a take has got.
+#[derive(Default)]
+struct TakeOutcome {
+    taken: TakeResult,
+    /// The size of its messages for the receiver.
+    bytes: u64,
+    /// Set only without messages.
+    delay: Option<TakeDelay>,
+}
+
+enum TakeDelay {
+    Load(Load),
+    /// The session is paused, or waits for a ration.
+    Receiver,
+}
 
 /// One step of all takes.
 pub(super) struct TakeStep<'a, 'e> {
@@ -96,8 +116,19 @@ impl Dispatch {
             Err(refusal) => return step.answer(&pending, Err(refusal)),
         };
         step.cost += u64::from(count);
-        let (mut taken, load) = self.take_messages(&pending.take, &mut pending.turn, count, step);
-        if let Some(load) = load {
+        let TakeOutcome {
+            mut taken,
+            bytes,
+            delay,
+        } = self.take_messages(&mut pending, count, step);
+        if let Some(TakeDelay::Receiver) = delay {
+            let soon = context.now.plus(HELD_MS_MIN);
+            let until = pending.take.wait_until.map_or(soon, |it| it.max(soon));
+            let until = *pending.held_until.get_or_insert(until);
+            if until > context.now {
+                return self.group_leases.held.insert(pending, until);
+            }
+        } else if let Some(TakeDelay::Load(load)) = delay {
             let (loads, now) = (&mut self.pending_loads, context.now);
             match load {
                 Load::Records(messages) => loads.request_records(messages, now, step.effects),
@@ -123,10 +154,8 @@ impl Dispatch {
                     self.lag.served_backlog(context.now);
                 }
                 let leases = &mut self.group_leases;
-                leases
-                    .answers
-                    .push_back((context.entry, taken.records.len()));
-                leases.answer_bytes += taken.records.len();
+                leases.answers.push_back((context.entry, bytes as usize));
+                leases.answer_bytes += bytes as usize;
                 step.granted
                     .push((pending.session, pending.token, Box::new(taken)));
             }
@@ -156,14 +185,14 @@ impl Dispatch {
         }
     }
 
-    /// Returns a load only without messages; `turn` then selects the partition that needs it.
+    /// For a load, the `turn` of the take selects the partition that needs it.
     fn take_messages(
         &mut self,
-        take: &LeaseTake,
-        turn: &mut u32,
+        pending: &mut PendingTake,
         count: u32,
         step: &mut TakeStep<'_, '_>,
-    ) -> (TakeResult, Option<Load>) {
+    ) -> TakeOutcome {
+        let (session, take, turn) = (pending.session, &pending.take, &mut pending.turn);
         let (context, source) = (step.context, take.source);
         let room = match take.mode {
             TakeMode::Lease { start, .. } => {
@@ -178,9 +207,10 @@ impl Dispatch {
                 self.group_leases.table.room(source.group)
             }
             TakeMode::Peek => u64::MAX,
-            TakeMode::Watch => return Default::default(),
+            TakeMode::Watch => return TakeOutcome::default(),
         };
-        let (mut choice, mut load) = (TakeChoice::new(take, room, context), None);
+        let bytes_max = self.rations.limit(session, take.bytes_max);
+        let (mut choice, mut load) = (TakeChoice::new(take, bytes_max, room, context), None);
         for offset in (*turn..*turn + count).map(|offset| offset % count) {
             *turn = offset;
             if choice.wanted() == 0 || choice.cost >= STEP_COST_MAX {
@@ -193,7 +223,19 @@ impl Dispatch {
                 break;
             }
         }
-        step.cost += choice.cost + choice.bytes / BYTES_PER_COST;
+        step.cost += choice.cost;
+        let mut gate = AnswerGate {
+            rations: &mut self.rations,
+            sessions: &self.sessions,
+        };
+        if !choice.chosen.is_empty() && !gate.admits(session, choice.bytes) {
+            return TakeOutcome {
+                delay: Some(TakeDelay::Receiver),
+                ..TakeOutcome::default()
+            };
+        }
+        step.cost += choice.bytes / BYTES_PER_COST;
+        self.spent += cost::bytes(choice.bytes as usize);
         let chosen = &mut choice.chosen;
         chosen.sort_unstable_by_key(|one| (one.partition, one.position));
         let stamps = chosen
@@ -224,7 +266,11 @@ impl Dispatch {
             self.grant(take, &taken, context.now.plus(duration_ms));
             self.pass(take, &choice, context);
         }
-        (taken, load)
+        TakeOutcome {
+            taken,
+            bytes: choice.bytes,
+            delay: load.map(TakeDelay::Load),
+        }
     }
 
     fn grant(&mut self, take: &LeaseTake, taken: &TakeResult, until: Millis) {

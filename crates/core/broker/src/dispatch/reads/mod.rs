@@ -1,35 +1,37 @@
 //! Reads of partitions. They need no log entry and lease nothing. Existing messages are returned
-//! immediately; a read at the end can wait for more.
+//! immediately, as far as the [`round`] has room for them; a read at the end can wait for more.
 
 mod delayed;
+mod held;
 mod lookup;
 mod offset_search;
 mod read_step;
+mod round;
 mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::filters::FilterEvaluator;
-use super::leads::FloodLeads;
-use super::pending_loads::PendingLoads;
-use super::visits::RECEIVERS_MAX;
 use crate::command_batch::{Destination, KeySearch, OffsetBoundary, PartitionRead};
-use crate::event::{DelayedPlace, Effects, Event, Load, LookupCandidate, Records};
+use crate::event::{DelayedPlace, LookupCandidate, Records};
 use crate::id::{MessageRef, Millis, PartitionId, QueueId, SessionId, Token};
 use crate::refusal::Refusal;
 use crate::shard_state::ShardState;
 use delayed::DelayedList;
+use held::HeldReads;
 use lookup::LogLookup;
 use offset_search::OffsetSearch;
-use read_step::ReadStep;
 pub(super) use scan::MessageScan;
 
 #[derive(Debug, Default)]
 pub struct Reads {
     /// To be processed in the next step.
     ready: Vec<(SessionId, Token, ReadTask)>,
-    /// Waiting for a record or a page.
-    loading: Vec<(SessionId, Token, ReadTask)>,
+    /// Waiting for a page, or for records. Those count for the limit of loads until the given time.
+    loading: Vec<(SessionId, Token, ReadTask, Option<Millis>)>,
+    held: HeldReads,
+    /// Set while the held reads wait for the loads of others: when they try again at the latest.
+    loads_awaited_until: Option<Millis>,
     /// Waiting for messages, in order of arrival.
     waiting: BTreeMap<(PartitionId, u64), (SessionId, Token, PartitionRead)>,
     /// When waiting reads time out.
@@ -162,7 +164,7 @@ impl Reads {
     /// A record is no longer in the log. Commands that look for it by id are refused in the next
     /// step.
     pub fn record_gone(&mut self, message: MessageRef) {
-        for (_, _, task) in &mut self.loading {
+        for (_, _, task, _) in &mut self.loading {
             if matches!(task, ReadTask::Find(wanted) if *wanted == message) {
                 *task = ReadTask::Refused(Refusal::NoMessage);
             }
@@ -204,6 +206,7 @@ impl Reads {
     pub fn end_session(&mut self, session: SessionId) {
         self.ready.retain(|(s, ..)| *s != session);
         self.loading.retain(|(s, ..)| *s != session);
+        self.held.end_session(session);
         self.lookups.retain(|_, (s, ..)| *s != session);
         let deadlines = &mut self.deadlines;
         self.waiting.retain(|key, (s, _, read)| {
@@ -215,97 +218,17 @@ impl Reads {
         });
     }
 
+    /// The session may get messages again.
+    pub fn continue_session(&mut self, session: SessionId) {
+        self.held.unblock(session);
+    }
+
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty()
+        !self.ready.is_empty() || self.held.has_next() && self.loads_awaited_until.is_none()
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        self.deadlines.first().map(|(until, ..)| *until)
-    }
-
-    /// Returns whether a read has got messages, and more are left for it.
-    pub(super) fn advance(
-        &mut self,
-        context: ReadContext<'_>,
-        pending_loads: &mut PendingLoads,
-        leads: &mut FloodLeads,
-        effects: &mut Effects,
-    ) -> bool {
-        let (shard_state, now) = (context.shard_state, context.now);
-        while let Some((until, partition, number)) = self.deadlines.first().copied()
-            && until <= now
-        {
-            self.take_waiting((partition, number));
-        }
-        let mut tasks = std::mem::take(&mut self.loading);
-        // Each connection costs a write. Loaded records are only there for this step, so their reads never wait.
-        let served = self
-            .ready
-            .chunk_by(|one, next| one.0 == next.0)
-            .take(RECEIVERS_MAX);
-        let count: usize = served.map(<[_]>::len).sum();
-        tasks.extend(self.ready.drain(..count));
-        let mut is_behind = false;
-        let start = context.filters.spent();
-        for (session, token, task) in tasks {
-            let is_filtered = matches!(&task, ReadTask::Read(read) if read.filter.is_some());
-            if is_filtered && context.filters.is_turn_over(start) {
-                self.ready.push((session, token, task));
-                continue;
-            }
-            let result = match task.step(context) {
-                ReadStep::Load(load, task) => {
-                    match load {
-                        Load::Records(messages) => {
-                            pending_loads.request_records(messages, now, effects)
-                        }
-                        Load::Page(slot) => pending_loads.request_page(slot, now, effects),
-                        load @ Load::Candidates { .. } => effects.loads.push(load),
-                    }
-                    self.loading.push((session, token, task));
-                    continue;
-                }
-                ReadStep::Wait(read) if self.waiting.len() < PartitionRead::WAITING_MAX => {
-                    self.wait(session, token, read);
-                    continue;
-                }
-                ReadStep::Wait(read) => read_step::at_end(&read, shard_state),
-                ReadStep::Read(partition, result) => {
-                    leads.read(partition, result.next, result.bounds.next);
-                    result
-                }
-                ReadStep::Query(query, lookup) if self.lookups.len() < KeySearch::WAITING_MAX => {
-                    let number = self.next_lookup;
-                    self.next_lookup += 1;
-                    self.lookups.insert(number, (session, token, lookup));
-                    effects.loads.push(Load::Candidates { number, query });
-                    continue;
-                }
-                ReadStep::Query(..) => {
-                    let refusal = Refusal::LimitReached {
-                        limit: "searches",
-                        max: KeySearch::WAITING_MAX as u64,
-                    };
-                    self.ready
-                        .push((session, token, ReadTask::Refused(refusal)));
-                    continue;
-                }
-                ReadStep::Done(result) => {
-                    effects.events.push(Event::Done {
-                        session,
-                        token,
-                        result,
-                    });
-                    continue;
-                }
-            };
-            is_behind |= !result.messages.is_empty() && result.next < result.bounds.next;
-            effects.events.push(Event::Read {
-                session,
-                token,
-                result,
-            });
-        }
-        is_behind
+        let timeout = self.deadlines.first().map(|(until, ..)| *until);
+        timeout.into_iter().chain(self.loads_awaited_until).min()
     }
 }

@@ -5,14 +5,19 @@ use super::scan::MessageScan;
 use super::{ReadContext, ReadTask};
 use crate::command_batch::{Destination, PartitionRead};
 use crate::event::{CommandAnswer, Load, PartitionBounds, Query, ReadOutcome, ReadResult};
-use crate::id::{PartitionId, Position};
+use crate::id::{MessageRef, PartitionId, Position};
 use crate::refusal::Refusal;
 use crate::shard_state::{EntryLookup as Entry, ShardState};
 
 /// The result of one step.
 pub(super) enum ReadStep {
     Done(Result<CommandAnswer, Refusal>),
+    /// It has no messages.
     Read(PartitionId, ReadResult),
+    /// A read has found messages of this size.
+    Messages(PartitionRead, ReadResult, u64),
+    /// The record that was searched by its id is in memory, and has this size.
+    Message(MessageRef, u64),
     /// A page or record must be loaded first.
     Load(Load, ReadTask),
     /// No message yet; the read waits.
@@ -22,15 +27,17 @@ pub(super) enum ReadStep {
 }
 
 impl ReadTask {
-    pub fn step(self, context: ReadContext<'_>) -> ReadStep {
+    /// Several messages together do not exceed `ration`.
+    pub fn step(self, context: ReadContext<'_>, ration: u32) -> ReadStep {
         let (shard_state, records) = (context.shard_state, context.records);
         match self {
-            ReadTask::Find(message) if records.record(message).is_some() => {
-                ReadStep::Done(Ok(CommandAnswer::Message(message)))
-            }
-            ReadTask::Find(message) => {
-                ReadStep::Load(Load::Records(vec![message]), ReadTask::Find(message))
-            }
+            ReadTask::Find(message) => match records.record(message) {
+                Some(record) => {
+                    let bytes = record.len() as u64;
+                    ReadStep::Message(message, bytes)
+                }
+                None => ReadStep::Load(Load::Records(vec![message]), ReadTask::Find(message)),
+            },
             ReadTask::Lookup(lookup) => lookup.step(shard_state),
             ReadTask::ListDelayed(list) => list.step(shard_state),
             ReadTask::Refused(refusal) => ReadStep::Done(Err(refusal)),
@@ -42,7 +49,7 @@ impl ReadTask {
                 }
                 ReadStep::Done(Ok(CommandAnswer::Bounds(bounds(partition, shard_state))))
             }
-            ReadTask::Read(read) => read_step(read, context),
+            ReadTask::Read(read) => read_step(read, context, ration),
             ReadTask::Search(search) => search.step(shard_state, records),
         }
     }
@@ -73,21 +80,21 @@ pub(super) fn at_end(read: &PartitionRead, shard_state: &ShardState) -> ReadResu
     }
 }
 
-fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
+fn read_step(read: PartitionRead, context: ReadContext<'_>, ration: u32) -> ReadStep {
     let ReadContext {
         shard_state,
         now,
         records,
         filters,
     } = context;
-    let answer = |outcome, next, messages| {
+    let answer = |outcome, next| {
         ReadStep::Read(
             read.partition,
             ReadResult {
                 outcome,
                 next,
                 bounds: bounds(read.partition, shard_state),
-                messages,
+                messages: Vec::new(),
             },
         )
     };
@@ -96,15 +103,15 @@ fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
         return if waits && read.offset == Position(0) {
             ReadStep::Wait(read)
         } else {
-            answer(ReadOutcome::Empty, Position(0), Vec::new())
+            answer(ReadOutcome::Empty, Position(0))
         };
     };
     let next = pages.next();
     if read.offset < first {
-        return answer(ReadOutcome::BeforeFirst, first, Vec::new());
+        return answer(ReadOutcome::BeforeFirst, first);
     }
     if read.offset > next {
-        return answer(ReadOutcome::PastEnd, next, Vec::new());
+        return answer(ReadOutcome::PastEnd, next);
     }
     if read.offset == next {
         return if waits {
@@ -118,7 +125,7 @@ fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
         from: read.offset,
         end: next,
         messages_max: read.messages_max,
-        bytes_max: read.bytes_max,
+        bytes_max: read.bytes_max.min(ration),
         tags: read.tags.as_deref(),
     };
     let filter = read.filter.as_deref();
@@ -130,12 +137,15 @@ fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
         Err((load, offset)) => {
             ReadStep::Load(load, ReadTask::Read(PartitionRead { offset, ..read }))
         }
+        Ok(found) if found.messages.is_empty() => answer(ReadOutcome::NoneMatched, found.next),
         Ok(found) => {
-            let outcome = match found.messages.is_empty() {
-                true => ReadOutcome::NoneMatched,
-                false => ReadOutcome::Found,
+            let result = ReadResult {
+                outcome: ReadOutcome::Found,
+                next: found.next,
+                bounds: bounds(read.partition, shard_state),
+                messages: found.messages,
             };
-            answer(outcome, found.next, found.messages)
+            ReadStep::Messages(read, result, found.bytes)
         }
     }
 }

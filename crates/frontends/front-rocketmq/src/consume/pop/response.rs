@@ -121,6 +121,13 @@ impl RocketmqConsumer {
             self.count_pull(taken.messages.len(), scope);
         }
         if taken.messages.is_empty() {
+            let budget = scope.cx.connections.output_budget_mut();
+            let was_held = taken.rest > 0 && budget.is_some_and(|it| it.is_rationing());
+            // A pop is repeated, but a tool would believe that the queue is empty.
+            if was_held && pop.invisible_ms().is_none() {
+                let busy = RocketmqError::retry_later(common_limits::OUTPUT.name);
+                return refuse(responder, &busy.at(common_limits::OUTPUT), scope.cx);
+            }
             let code = match pop.invisible_ms() {
                 Some(_) => ResponseCode::PollingTimeout,
                 None => ResponseCode::PullNotFound,
@@ -132,17 +139,13 @@ impl RocketmqConsumer {
             let busy = RocketmqError::busy("unsent bytes on this connection");
             return refuse(responder, &busy, scope.cx);
         }
-        if !scope.cx.may_send(responder.session, || taken.records.len()) {
-            let busy =
-                RocketmqError::retry_later(common_limits::OUTPUT.name).at(common_limits::OUTPUT);
-            return refuse(responder, &busy, scope.cx);
-        }
         let (settings, broker_group) =
             (&scope.shared.settings, pop.take.source.first.broker_group());
         let (host, own_host) = (scope.caller.host, settings.own_host());
         let (mut bytes, mut redelivered) = (0, 0);
         let conversion = scope.cx.read_conversions(pop.take.source.group.0);
-        responder.fields_and_body(Some("FOUND"), &header, scope.cx, |out, _| {
+        let size = taken.records.len();
+        responder.fields_and_body(Some("FOUND"), &header, size, scope.cx, |out, _| {
             let body_start = out.len();
             for one in &taken.messages {
                 let place = RocketmqLocation {

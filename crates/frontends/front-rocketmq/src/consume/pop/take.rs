@@ -12,7 +12,6 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use gateway::guard::SessionCommand;
-use gateway::output_budget::FREE_OUTPUT_BYTES;
 use remoting::CommandRef;
 use remoting::ResponseCode;
 use remoting::grpc::GrpcCancelPop;
@@ -149,13 +148,9 @@ impl RocketmqConsumer {
         &mut self,
         responder: Responder,
         continuation: PopContinuation,
-        mut take: LeaseTake,
+        take: LeaseTake,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
-        // A larger answer could be refused, and its messages would stay invisible.
-        if (scope.cx.connections.output_budget_mut()).is_some_and(|it| it.is_full()) {
-            take.bytes_max = take.bytes_max.min(FREE_OUTPUT_BYTES as u32);
-        }
         if scope.cx.connections.unsent(scope.caller.session) > UNSENT_BYTES_MAX {
             return Err(RocketmqError::busy("unsent bytes on this connection"));
         }

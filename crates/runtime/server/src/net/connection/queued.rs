@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use broker::shared_bytes::SharedBytes;
 
@@ -109,6 +110,13 @@ impl Connection {
                 .saturating_sub(self.buffered_output())
         });
         self.unsent() + sent - sent / 8
+    }
+
+    /// What counts for the bound of all output. That includes the answers in the translation of gRPC.
+    pub fn counted_output(&self) -> usize {
+        let translated =
+            (self.grpc.as_ref()).map_or(0, |it| it.output_bytes.load(Ordering::Relaxed));
+        self.held_output() + translated
     }
 
     /// An I/O thread gets the next portion while it writes the last one.

@@ -298,7 +298,7 @@ impl ConnectionBuffers for ConnectionTable {
             true => self.note_io_change(slot),
             false => connection.release_sent(),
         }
-        Some(self.at(slot)?.held_output())
+        Some(self.at(slot)?.counted_output())
     }
 
     fn offer_output(&mut self, session: SessionId) {

@@ -112,7 +112,7 @@ impl ConnectionTable {
             }
             return;
         }
-        self.output.set_unsent(session, connection.held_output());
+        self.output.set_unsent(session, connection.counted_output());
         if self.output.is_rationing() {
             connection.release_sent();
         }
