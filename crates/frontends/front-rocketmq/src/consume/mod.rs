@@ -2,7 +2,7 @@
 //!
 //! A [`pull`] is a partition read, and a [`pop`] leases messages to its group. [`delivery`] fills in the broker's
 //! fields while it copies a message. Readers of a backlog yield to the others ([`catch_up`]). Requests that
-//! wait are checked again after [`changes`].
+//! wait are checked again after [`changes`], and pay for their filters ([`filter_charges`]).
 //!
 //! Offsets ([`offset`]) are a group's cursors, which tools can move ([`reset`]), and a [`take_over`] can lower.
 //! [`locks`] are in memory. Clients that cannot balance get their queues assigned ([`assignment`]).
@@ -11,6 +11,7 @@ pub(crate) mod assignment;
 pub(crate) mod catch_up;
 pub(crate) mod changes;
 pub(crate) mod delivery;
+pub(crate) mod filter_charges;
 pub(crate) mod locks;
 pub(crate) mod offset;
 pub(crate) mod pop;

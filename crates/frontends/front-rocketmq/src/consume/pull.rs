@@ -18,6 +18,7 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 
+use super::filter_charges::FilterCharge;
 use super::selection::Selection;
 use super::{RocketmqConsumer, delivery, offset, pop, selection, slave_reads};
 use crate::broker_groups::MASTER;
@@ -51,6 +52,7 @@ pub struct PullRequest {
     messages_max: u32,
     bytes_max: u32,
     selection: Selection,
+    _filter_charge: FilterCharge,
     /// The group whose subscription is used, and the subscription's version; `None` if the pull has
     /// its own filter.
     subscriber: Option<(Arc<str>, i64)>,
@@ -304,6 +306,8 @@ fn start_pull(
         &scope.shared.clients,
         scope.cx.topology.work(),
     )?;
+    let charges = &mut scope.shared.filter_charges;
+    let filter_charge = charges.charge(&selection, scope.caller.session, scope.cx)?;
     let partition = PartitionId::new(address.id, scope.caller.broker_group, number);
     scope
         .shared
@@ -349,6 +353,7 @@ fn start_pull(
             .clamp(1, MESSAGES_MAX),
         bytes_max: bytes_max.unwrap_or(BYTES_MAX).clamp(1, BYTES_MAX),
         selection,
+        _filter_charge: filter_charge,
         subscriber: version.map(|version| (Arc::clone(&group.spec.name), version)),
         hold_until: may_wait.then(|| scope.cx.now.plus(hold_ms)),
         is_held: false,

@@ -30,6 +30,7 @@ use crate::clients::calls::ClientCalls;
 use crate::connection::RocketmqCaller;
 use crate::consume::catch_up::CatchUpPace;
 use crate::consume::changes::ConsumerChanges;
+use crate::consume::filter_charges::FilterCharges;
 use crate::consume::locks::QueueLocks;
 use crate::consume::queue_readers::QueueReaders;
 use crate::consume::reset::OffsetResets;
@@ -60,6 +61,7 @@ pub(crate) struct RocketmqCoordinator {
     pub pending: PendingRequests,
     pub held_pulls: RequestShares,
     pub catch_up: CatchUpPace,
+    pub filter_charges: FilterCharges,
     pub consumer_changes: ConsumerChanges,
     /// Searches of the log, by key or by id.
     pub lookups: RequestShares,
@@ -106,6 +108,7 @@ impl RocketmqCoordinator {
             pending: PendingRequests::default(),
             held_pulls: RequestShares::default(),
             catch_up: CatchUpPace::default(),
+            filter_charges: FilterCharges::default(),
             consumer_changes: ConsumerChanges::default(),
             lookups: RequestShares::default(),
             surveys: Surveys::default(),

@@ -336,6 +336,29 @@ impl TopicClient {
         }
     }
 
+    /// Leaves a pull and a pop waiting with this selector.
+    pub fn await_selected(&mut self, selector: &str) -> bool {
+        let Actor::Remoting(it) = &mut self.actor else {
+            unreachable!("only these requests have selectors");
+        };
+        let fields = [
+            ("sysFlag", "6"),
+            ("suspendTimeoutMillis", "100000"),
+            ("pollTime", "100000"),
+            ("expressionType", "SQL92"),
+            ("expType", "SQL92"),
+        ];
+        let names = (&*self.topic, &*self.topic);
+        for (code, key) in [
+            (RequestCode::PullMessage, "subscription"),
+            (RequestCode::PopMessage, "exp"),
+        ] {
+            it.post_about(code, names, &[&fields[..], &[(key, selector)]].concat());
+        }
+        let is_open = self.prepare();
+        is_open && !String::from_utf8_lossy(&self.wire().received).contains("system busy")
+    }
+
     /// Reads what has arrived for the last subscription, or asks for it.
     pub fn fetch(&mut self) -> bool {
         let (name, parts, topic) = (

@@ -37,6 +37,8 @@ pub enum Scene {
     Output,
     /// Waits in many groups for one large message, and does not read.
     Pulls,
+    /// Leaves requests waiting with long selectors until it is refused.
+    Filters,
     /// Sends small messages to many queues, all at once.
     Burst,
     /// Sends tiny messages, each with a de-duplication key, to a queue without consumers.
@@ -54,7 +56,7 @@ pub enum Scene {
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
         use Scene::{
-            Answers, Batches, Burst, Keys, Offsets, Output, Pulls, Repeats, Selectors,
+            Answers, Batches, Burst, Filters, Keys, Offsets, Output, Pulls, Repeats, Selectors,
             Subscriptions, Transactions, Uploads,
         };
         match interface {
@@ -90,6 +92,7 @@ impl Scene {
                 Selectors,
                 Batches,
                 Pulls,
+                Filters,
             ],
             Interface::Management => &[Repeats, Uploads, Subscriptions, Answers],
             Interface::Grpc => &[Repeats, Uploads, Pulls],
@@ -128,6 +131,11 @@ impl Scene {
             }
             Scene::Output => leave_unread(stage)?,
             Scene::Pulls => bodies::leave_pulls(stage)?,
+            Scene::Filters => {
+                stage.narrow(13 * MB);
+                let selector = vec!["a=1"; 1_000 + chance.below(200)].join(" OR ");
+                fill(stage, chance, |_| true, |it| it.await_selected(&selector))?;
+            }
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,

@@ -20,6 +20,7 @@ use remoting::message::properties::name;
 
 use super::ORDERED_REVIVE_QUEUE;
 use crate::connection::{Responder, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::consume::filter_charges::FilterCharge;
 use crate::consume::{RocketmqConsumer, delivery};
 
 /// A pop or a peek in progress.
@@ -27,12 +28,17 @@ use crate::consume::{RocketmqConsumer, delivery};
 pub struct PopRequest {
     pub(super) take: LeaseTake,
     topic: Arc<str>,
+    _filter_charge: FilterCharge,
 }
 
 impl PopRequest {
-    pub(super) fn new(take: &LeaseTake, topic: Arc<str>) -> PopRequest {
+    pub(super) fn new(take: &LeaseTake, topic: Arc<str>, charge: FilterCharge) -> PopRequest {
         let take = take.clone();
-        PopRequest { take, topic }
+        PopRequest {
+            take,
+            topic,
+            _filter_charge: charge,
+        }
     }
 
     /// `None` for a peek.

@@ -55,16 +55,18 @@ impl RocketmqConsumer {
                 "pop message is timeout too much: bornTime plus pollTime is in the broker's past";
             return Err(RocketmqError::new(ResponseCode::PollingTimeout, remark).into());
         }
-        let (tags, filter) = match header.exp.as_deref().filter(|text| !text.is_empty()) {
-            None => (None, None),
+        let selection = match header.exp.as_deref().filter(|text| !text.is_empty()) {
+            None => Selection::All,
             Some(text) => {
-                match Selection::parse(header.exp_type.as_deref(), text, scope.cx.topology.work())?
-                {
-                    Selection::All => (None, None),
-                    Selection::Tags(tags) => (Some(tags), None),
-                    Selection::Filter(filter) => (None, Some(filter)),
-                }
+                Selection::parse(header.exp_type.as_deref(), text, scope.cx.topology.work())?
             }
+        };
+        let charges = &mut scope.shared.filter_charges;
+        let filter_charge = charges.charge(&selection, scope.caller.session, scope.cx)?;
+        let (tags, filter) = match selection {
+            Selection::All => (None, None),
+            Selection::Tags(tags) => (Some(tags), None),
+            Selection::Filter(filter) => (None, Some(filter)),
         };
         let start = match header.init_mode == FROM_FIRST || topic.starts_with(topic::RETRY_PREFIX) {
             true => LeaseStart::First,
@@ -80,7 +82,7 @@ impl RocketmqConsumer {
             user: scope.shared.connections.user(scope.caller.session),
             ..peek_of(source)
         };
-        let pop = PopRequest::new(&take, topic);
+        let pop = PopRequest::new(&take, topic, filter_charge);
         Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
     }
 
@@ -97,7 +99,7 @@ impl RocketmqConsumer {
             messages_max: messages_max(header.max_msg_nums.min(MESSAGES_MAX as i32), responder)?,
             ..peek_of(source)
         };
-        let pop = PopRequest::new(&take, topic);
+        let pop = PopRequest::new(&take, topic, None);
         Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
     }
 
