@@ -471,8 +471,11 @@ impl dyn Records + '_ {
     }
 }
 
-/// A smaller record is converted when it is delivered. A compressed one can become a thousand times as large.
+/// A smaller record is converted when it is delivered, unless its body inflates to more than
+/// [`INFLATED_IN_TURN_BYTES_MAX`].
 pub const CONVERTED_AHEAD_BYTES_MIN: usize = 16 << 10;
+/// Inflating this much takes about one [share](crate::work::SHARE) of work.
+pub const INFLATED_IN_TURN_BYTES_MAX: u64 = 256 << 10;
 
 /// Access to the records that are in memory.
 pub trait Records {
@@ -486,7 +489,7 @@ pub trait Records {
 
     /// Whether a delivery must wait, because its message is converted for this receiver on another thread.
     /// [`Node::conversion_ended`](crate::node::Node::conversion_ended) follows. It is asked from
-    /// [`CONVERTED_AHEAD_BYTES_MIN`] on.
+    /// [`CONVERTED_AHEAD_BYTES_MIN`] on, and beyond [`INFLATED_IN_TURN_BYTES_MAX`].
     fn awaits_conversion(&self, _message: MessageRef, _receiver: SessionId) -> bool {
         false
     }
@@ -507,6 +510,12 @@ pub trait Records {
     /// Whether a record has a compressed body, which its conversion inflates.
     fn may_inflate(&self, _record: &[u8]) -> bool {
         false
+    }
+
+    /// The size of a compressed body once it is inflated for this receiver; 0 if it is not. Beyond
+    /// [`INFLATED_IN_TURN_BYTES_MAX`], it may be an upper bound. A delivery counts this in addition to its record.
+    fn inflated_bytes(&self, _message: MessageRef, _record: &[u8], _receiver: SessionId) -> u64 {
+        0
     }
 
     /// `false` if a record with a body of this size has no sampled trace. While such messages are recorded, it is asked

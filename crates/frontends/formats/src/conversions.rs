@@ -15,6 +15,7 @@ use broker::id::MessageRef;
 use broker::record::Record;
 use broker::work::{WorkAccount, cost};
 
+use crate::inflation;
 use crate::large_conversion::LargeConversion;
 
 const SLOTS: u64 = 4096;
@@ -137,7 +138,8 @@ impl<'a> Conversion<'a> {
     #[inline]
     pub fn large(self, record: &Record<'_>) -> Option<&'a LargeConversion> {
         // The limit applies to the record with its envelope.
-        if record.native.len() < CONVERTED_AHEAD_BYTES_MIN / 2 {
+        if record.native.len() < CONVERTED_AHEAD_BYTES_MIN / 2 && !inflation::looks_deflated(record)
+        {
             return None;
         }
         let (_, _, ConversionSource::Delivered(delivery, records)) = self.0? else {

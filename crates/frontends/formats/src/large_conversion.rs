@@ -6,6 +6,7 @@
 //! Caveat: maps and lists for OpenWire's front end, and maps in a form that STOMP asks for, are converted by the front
 //! end.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::amqp::rendering;
 use crate::amqp10::delivery::ConvertedBody;
 use crate::conversions::ConvertedForm;
 use crate::convert::{
-    self, PortableBody, PortableMessage, from_amqp, from_openwire, to_amqp10, to_rocketmq,
+    self, PortableBody, PortableMessage, from_amqp, from_openwire, to_amqp, to_amqp10, to_rocketmq,
 };
 use crate::language::StoredLanguage;
 
@@ -81,6 +82,14 @@ impl LargeConversion {
         let mut body = LargeBody::Stored(0..0);
         let mut keep = |bytes: &[u8]| body = LargeBody::of(bytes, record);
         match (form, whole) {
+            // Inflated bytes are the body in every form, and need no second copy.
+            (_, PortableBody::Bytes(Cow::Owned(bytes))) if convert::may_inflate(record) => {
+                if matches!(form, ConvertedForm::Amqp | ConvertedForm::ReadableAmqp) {
+                    amqp_properties = to_amqp::write(&portable, &record.envelope).properties;
+                }
+                has_nul = form == ConvertedForm::JmsStomp && memchr::memchr(0, &bytes).is_some();
+                body = LargeBody::Changed(Arc::new(bytes));
+            }
             (ConvertedForm::Amqp | ConvertedForm::ReadableAmqp, whole) => {
                 drop(whole);
                 rendering::convert_to(form, record, |message| {
@@ -140,9 +149,14 @@ impl LargeConversion {
         (self.changed_body()).is_some_and(|body| Arc::strong_count(body) > 1)
     }
 
+    /// The size of the body, if it differs from the stored one.
+    pub fn changed_bytes(&self) -> Option<usize> {
+        self.changed_body().map(|body| body.len())
+    }
+
     /// An estimate.
     pub fn memory_bytes(&self) -> usize {
-        self.amqp_properties.len() + self.changed_body().map_or(0, |body| body.len())
+        self.amqp_properties.len() + self.changed_bytes().unwrap_or(0)
     }
 
     fn changed_body(&self) -> Option<&Arc<Vec<u8>>> {

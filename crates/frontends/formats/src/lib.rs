@@ -15,6 +15,7 @@ pub mod amqp10;
 pub mod conversions;
 pub mod convert;
 pub mod identity;
+pub mod inflation;
 pub mod interceptors;
 pub mod keys;
 pub mod language;

@@ -76,6 +76,24 @@ impl RecordSample {
         RecordSample::new(&envelope, &[&native])
     }
 
+    /// A compressed message of OpenWire.
+    pub fn deflated(kind: openwire::MessageKind, plain: &[u8]) -> RecordSample {
+        let mut envelope = Envelope::new(StoredLanguage::Openwire.id(), TOPICS, "a.b", NOW);
+        let (portable, mut content) = (PortableMessage::default(), Vec::<u8>::new());
+        if kind == openwire::MessageKind::Bytes {
+            content.extend((plain.len() as u32).to_be_bytes());
+        }
+        content.extend(remoting::message::deflate(plain));
+        let (mut message, mut native) = (
+            to_openwire::message(&portable, &envelope, name()),
+            Vec::new(),
+        );
+        (message.kind, message.content, message.compressed) = (kind, Some(content.into()), true);
+        let body = openwire::encode_canonical(&message, &mut native).unwrap();
+        envelope.body = body.start as u32..body.end as u32;
+        RecordSample::new(&envelope, &[&native])
+    }
+
     pub fn record(&self) -> Record<'_> {
         Record::decode(&self.0).unwrap()
     }

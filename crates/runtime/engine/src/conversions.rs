@@ -18,12 +18,15 @@ use broker::id::{MessageRef, Millis, SessionId};
 use broker::record::Record;
 use broker::shared_bytes::SharedBytes;
 use formats::conversions::ConvertedForm;
+use formats::inflation;
 use formats::large_conversion::LargeConversion;
 use gateway::frontend::{FrontendKind, Protocol};
 use store::StoreWaker;
 
+use crate::inflated_sizes::InflatedSizes;
+
 const RUNNING_MAX: usize = 2;
-/// The records of unfinished conversions. Beyond it, a queue asks again when one has ended.
+/// The records of unfinished conversions, with their bodies inflated. Beyond it, a queue asks again when one has ended.
 const UNFINISHED_BYTES_MAX: usize = 128 << 20;
 /// A result is freed if no receiver has asked for it for so long.
 const KEPT_MS: u64 = 5000;
@@ -55,6 +58,7 @@ pub(crate) struct LargeConversions {
     next_sweep: Option<Millis>,
     /// As of the last step in which something was known.
     memory_limit_bytes: Option<u64>,
+    inflated: InflatedSizes,
 }
 
 struct KnownConversion {
@@ -66,6 +70,12 @@ struct KnownConversion {
     result: Option<Option<LargeConversion>>,
     /// `None` if it was used since the last sweep.
     kept_until: Cell<Option<Millis>>,
+}
+
+/// What a record counts until its conversion has ended.
+fn unfinished_bytes_of(record: &[u8]) -> usize {
+    let inflated = Record::decode(record).map_or(0, |it| inflation::inflated_bytes_max(&it));
+    record.len() + inflated as usize
 }
 
 /// `None` for the receivers that get no messages from [`LargeConversion`].
@@ -123,12 +133,30 @@ impl LargeConversions {
         if self.unfinished_bytes.get() < self.scaled(UNFINISHED_BYTES_MAX) {
             let (key, mut asked) = ((message, form), self.asked.borrow_mut());
             let (_, receivers) = asked.entry(key).or_insert_with(|| {
-                self.unfinished_bytes.update(|sum| sum + record.len());
+                self.unfinished_bytes
+                    .update(|sum| sum + unfinished_bytes_of(&record));
                 (record, BTreeSet::new())
             });
             receivers.insert(receiver);
         }
         true
+    }
+
+    /// For [`Records::inflated_bytes`](broker::event::Records::inflated_bytes). It is exact once the conversion is
+    /// done.
+    #[inline]
+    pub fn inflated_bytes(&self, message: MessageRef, record: &[u8], receiver: SessionId) -> u64 {
+        match self.inflated.of(message, record, receiver) {
+            0 => 0,
+            estimate => self
+                .changed_bytes(message, receiver)
+                .map_or(estimate, |it| it as u64),
+        }
+    }
+
+    fn changed_bytes(&self, message: MessageRef, receiver: SessionId) -> Option<usize> {
+        let known = self.known.get(&(message, form_for(receiver)?))?;
+        known.result.as_ref()?.as_ref()?.changed_bytes()
     }
 
     /// The result for a receiver that gets its message now.
@@ -170,7 +198,7 @@ impl LargeConversions {
             };
             let known = self.known.get_mut(key).expect("a running one is kept");
             known.result = Some(result);
-            let bytes = known.record.as_ref().map_or(0, |it| it.len());
+            let bytes = known.record.as_deref().map_or(0, unfinished_bytes_of);
             self.unfinished_bytes.update(|sum| sum - bytes);
             self.has_changed.set(true);
             known.kept_until.set(None);

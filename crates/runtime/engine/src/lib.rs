@@ -30,6 +30,7 @@ mod damage;
 mod disk_shortage;
 mod error;
 mod eviction;
+mod inflated_sizes;
 mod lead;
 mod lookup;
 mod member;

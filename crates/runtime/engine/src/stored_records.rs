@@ -1,8 +1,9 @@
 //! The records that the node can read without waiting, and what only their format can tell of them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
-use broker::event::Records;
+use broker::event::{CONVERTED_AHEAD_BYTES_MIN, Records};
 use broker::id::{MessageRef, Millis, SessionId, ShardId};
 use broker::properties::Properties;
 use broker::queue_history::ReplayedCopy;
@@ -61,6 +62,10 @@ impl Records for StoredRecords {
     fn awaits_conversion(&self, message: MessageRef, receiver: SessionId) -> bool {
         self.record(message).is_some_and(|record| {
             let share = || {
+                if record.len() < CONVERTED_AHEAD_BYTES_MIN {
+                    // It would keep the buffer of its neighbours.
+                    return Some(SharedBytes::whole(Arc::new(record.to_vec())));
+                }
                 let cached = self.share_cached(message, record);
                 cached.or_else(|| self.conversions.share(message, record))
             };
@@ -82,6 +87,10 @@ impl Records for StoredRecords {
 
     fn may_inflate(&self, record: &[u8]) -> bool {
         Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
+    }
+
+    fn inflated_bytes(&self, message: MessageRef, record: &[u8], receiver: SessionId) -> u64 {
+        self.conversions.inflated_bytes(message, record, receiver)
     }
 
     fn may_be_sampled(&self, record: &[u8], body_bytes: u32) -> bool {

@@ -185,6 +185,28 @@ impl RemotingActor {
         self.ask(code, &fields, body)
     }
 
+    /// Sends a body that is compressed with zlib.
+    pub fn send_deflated(&mut self, topic: &str, tag: &str, body: &[u8]) -> bool {
+        let properties = format!("TAGS\u{1}{tag}\u{2}");
+        let keys = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
+        let values = [
+            "producers",
+            topic,
+            "TBW102",
+            "1",
+            "0",
+            "769",
+            "1",
+            "0",
+            &properties,
+        ];
+        let fields = Vec::from_iter(keys.into_iter().zip(values));
+        let mut out = Vec::new();
+        let opaque = (self.client).request_fields(Code::SendMessageV2, &fields, body, &mut out);
+        self.wire.send(&out);
+        self.wait(|actor| actor.answer.opaque == opaque.0) && self.answer.code == 0
+    }
+
     pub fn heartbeat(&mut self, group: &str, topics: &[String]) -> bool {
         self.select(group, topics, None)
     }

@@ -8,7 +8,7 @@ use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::band::{Band, Frontier};
 use crate::command_batch::AckMode;
 use crate::drops::DropReason;
-use crate::event::CONVERTED_AHEAD_BYTES_MIN;
+use crate::event::{CONVERTED_AHEAD_BYTES_MIN, INFLATED_IN_TURN_BYTES_MAX};
 use crate::id::SessionId;
 use crate::id::{ConsumerId, Position};
 use crate::index_entry::{EntryFlags, IndexEntry};
@@ -16,8 +16,8 @@ use crate::message_group::MessageGroup;
 use crate::record::Record;
 use crate::shard_state::{EntryLookup, QueueState, SettleReason};
 
-pub(super) enum NextMessage {
-    Found(FreeMessage),
+pub(super) enum NextMessage<'a> {
+    Found(FreeMessage<'a>),
     Nothing,
     /// Must wait for a record, a page, a mark or the next step.
     Stalled,
@@ -25,9 +25,12 @@ pub(super) enum NextMessage {
 
 /// A free message that can be delivered.
 #[derive(Clone, Copy)]
-pub(super) struct FreeMessage {
+pub(super) struct FreeMessage<'a> {
     pub position: Position,
     pub entry: IndexEntry,
+    pub record: &'a [u8],
+    /// What its delivery counts. [`DeliveryStep::once_converted`] adds the size of an inflated body.
+    pub bytes: u64,
     pub message_group: Option<MessageGroup>,
     /// Found by the scan of the consumer, which may have left free messages behind.
     pub is_scanned: bool,
@@ -46,7 +49,7 @@ impl<'a> DeliveryStep<'a> {
         queue: &mut QueueDispatch,
         id: ConsumerId,
         consumer: &mut Consumer,
-    ) -> NextMessage {
+    ) -> NextMessage<'a> {
         if !consumer.browses() {
             queue.rewinds.catch_up(consumer);
         }
@@ -72,7 +75,7 @@ impl<'a> DeliveryStep<'a> {
         requester: MessageRequester,
         scan: &mut Frontier,
         credit: u64,
-    ) -> NextMessage {
+    ) -> NextMessage<'a> {
         while self.entries_left > 0 {
             // A scan cannot skip messages of other groups if they are not in the order of positions.
             let returned = match queue.message_groups {
@@ -109,6 +112,8 @@ impl<'a> DeliveryStep<'a> {
                     return NextMessage::Found(FreeMessage {
                         position,
                         entry,
+                        record: bytes,
+                        bytes: entry.size().into(),
                         message_group: group,
                         is_scanned,
                     });
@@ -124,7 +129,7 @@ impl<'a> DeliveryStep<'a> {
         queue: &mut QueueDispatch,
         requester: MessageRequester,
         consumer: &mut Consumer,
-    ) -> NextMessage {
+    ) -> NextMessage<'a> {
         let filter = consumer.options.filter.as_deref();
         let filter = filter.expect("only filtered consumers come here");
         let credit = consumer.can_take_now();
@@ -149,6 +154,8 @@ impl<'a> DeliveryStep<'a> {
                         return NextMessage::Found(FreeMessage {
                             position,
                             entry,
+                            record: bytes,
+                            bytes: entry.size().into(),
                             message_group: group,
                             is_scanned: true,
                         });
@@ -161,7 +168,11 @@ impl<'a> DeliveryStep<'a> {
     }
 
     /// The next message for a browser, even if it is delivered to another consumer.
-    fn next_browsed(&mut self, queue: &mut QueueDispatch, consumer: &mut Consumer) -> NextMessage {
+    fn next_browsed(
+        &mut self,
+        queue: &mut QueueDispatch,
+        consumer: &mut Consumer,
+    ) -> NextMessage<'a> {
         let filter = consumer.options.filter.as_deref();
         while self.entries_left > 0 {
             let Some(position) = next_browsed(self.known, consumer) else {
@@ -194,6 +205,8 @@ impl<'a> DeliveryStep<'a> {
                 return NextMessage::Found(FreeMessage {
                     position,
                     entry,
+                    record: bytes,
+                    bytes: entry.size().into(),
                     message_group: None,
                     is_scanned: true,
                 });
@@ -239,15 +252,19 @@ impl<'a> DeliveryStep<'a> {
     pub fn once_converted(
         &mut self,
         queue: &mut QueueDispatch,
-        next: NextMessage,
+        mut next: NextMessage<'a>,
         receiver: SessionId,
-    ) -> NextMessage {
-        if let NextMessage::Found(found) = &next
-            && found.entry.size() as usize >= CONVERTED_AHEAD_BYTES_MIN
-            && (self.records).awaits_conversion(self.shard_state.message(found.entry), receiver)
-        {
-            self.stall(queue, StallReason::Conversion, found.position);
-            return NextMessage::Stalled;
+    ) -> NextMessage<'a> {
+        if let NextMessage::Found(found) = &mut next {
+            let message = self.shard_state.message(found.entry);
+            let inflated = self.records.inflated_bytes(message, found.record, receiver);
+            let is_large = found.bytes >= CONVERTED_AHEAD_BYTES_MIN as u64
+                || inflated > INFLATED_IN_TURN_BYTES_MAX;
+            if is_large && self.records.awaits_conversion(message, receiver) {
+                self.stall(queue, StallReason::Conversion, found.position);
+                return NextMessage::Stalled;
+            }
+            found.bytes += inflated;
         }
         next
     }

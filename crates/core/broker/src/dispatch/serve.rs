@@ -59,9 +59,7 @@ impl DeliveryStep<'_> {
                     queue.pending_gets.push_front(get);
                     break;
                 }
-                NextMessage::Found(found)
-                    if !self.rations.take(get.session, found.entry.size().into()) =>
-                {
+                NextMessage::Found(found) if !self.rations.take(get.session, found.bytes) => {
                     rationed_sessions.insert(get.session);
                     rationed.push(get);
                     continue;
@@ -128,7 +126,7 @@ impl DeliveryStep<'_> {
             let next = self.next_for(queue, id, consumer);
             match self.once_converted(queue, next, consumer.session) {
                 NextMessage::Found(found)
-                    if !(self.rations).take(consumer.session, found.entry.size().into()) =>
+                    if !(self.rations).take(consumer.session, found.bytes) =>
                 {
                     queue.consumers.close(id, consumer);
                     if queue.transfer_closed_scans(self.known, consumers) {
@@ -236,13 +234,15 @@ impl DeliveryStep<'_> {
     fn deliver(
         &mut self,
         queue: &mut QueueDispatch,
-        found: FreeMessage,
+        found: FreeMessage<'_>,
         to: DeliveryTarget,
         sessions: &mut IdMap<SessionId, SessionDispatch>,
     ) -> Delivery {
         let FreeMessage {
             position,
             entry,
+            record: _,
+            bytes,
             message_group: group,
             is_scanned,
         } = found;
@@ -253,7 +253,7 @@ impl DeliveryStep<'_> {
             ack_timeout_ms,
             can_own_groups,
         } = to;
-        self.count_bytes(self.delivery_bytes_min.max(entry.size().into()));
+        self.count_bytes(self.delivery_bytes_min.max(bytes));
         let mut in_group = InMessageGroup::No;
         if let Some(group) = group {
             let groups = queue.message_groups.get_or_insert_default();

@@ -230,6 +230,7 @@ impl DeliveryStep<'_> {
             false => self.known.next_position(Band::FIRST),
         };
         let scan = MessageScan {
+            receiver: consumer.session,
             pages: self.known.log(),
             from: consumer.offset(),
             end,

@@ -244,12 +244,19 @@ impl DeliveryStep<'_> {
             if !is_wanted && scan.others + span.messages > OTHERS_MAX {
                 break;
             }
-            // The size of an inflated body is not known here.
+            // The exact size of an inflated body is not known here.
             let is_alone = span.entry.packed().is_none() && self.records.may_inflate(record);
             if is_alone && !scan.parts.is_empty() {
                 break;
             }
-            if !scan.add(span, message, record, bytes_max) || is_alone {
+            let has_room = scan.add(span, message, record, bytes_max);
+            if is_alone {
+                scan.bytes += self
+                    .records
+                    .inflated_bytes(message, record, consumer.session)
+                    as usize;
+            }
+            if !has_room || is_alone {
                 break;
             }
             scan.others = match is_wanted {

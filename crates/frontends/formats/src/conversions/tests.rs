@@ -177,6 +177,20 @@ fn each_part_of_a_composite_is_converted_once() {
 }
 
 #[test]
+fn a_small_record_takes_the_body_that_another_thread_has_inflated() {
+    let (all, work) = (Conversions::default(), WorkAccount::default());
+    let sample = RecordSample::deflated(openwire::MessageKind::Bytes, &[7; 20_000]);
+    let (record, delivery) = (sample.record(), delivery(1, 9, 0));
+    for form in &FORMS[..4] {
+        let records = ConvertedRecords(Some(LargeConversion::new(&record, *form)));
+        let conversion = all.of(&delivery, &records, &work);
+        let expected = written(&record, *form, Conversion::default());
+        assert!(written(&record, *form, conversion) == expected, "{form:?}");
+    }
+    assert_eq!(work.spent(), 0);
+}
+
+#[test]
 fn a_conversion_on_another_thread_gives_the_same_message() {
     let (all, work) = (Conversions::default(), WorkAccount::default());
     let text = |unit: &str| unit.repeat(CONVERTED_AHEAD_BYTES_MIN);

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::stage::{Stage, TOPIC};
 use super::{DEMAND_BYTES, GREEDY};
+use crate::attempt::TOPICS;
 use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::clients::remoting::RemotingActor;
@@ -27,6 +28,25 @@ pub fn leave_pulls(stage: &mut Stage) -> Result<(), String> {
     // The kernel takes about 4 MB for each connection, and only pulls can get a message twice.
     let messages = 1 + usize::from(stage.interface == Interface::Grpc);
     if !(0..messages).all(|_| sender.send(TOPIC, "0", "", &"x".repeat(BODY_BYTES))) {
+        return Err("the message is refused".into());
+    }
+    await_full_output(stage)
+}
+
+/// A message of RocketMQ has 6 KB, and the subscribers of another protocol get it inflated.
+pub fn leave_inflated(stage: &mut Stage) -> Result<(), String> {
+    const INFLATED_BYTES: usize = 6_000_000;
+    let mut operator = ManagementActor::open(&stage.server, OPERATOR);
+    let binding = format!("/bindings/%2F/e/{TOPIC}/e/{TOPICS}");
+    operator.must("POST", &binding, &json!({"routing_key": "#"}));
+    operator.wire().close();
+    let subscribers = DEMAND_BYTES / INFLATED_BYTES;
+    if !(0..subscribers).all(|_| stage.connect().is_some_and(|it| it.subscribe(None))) {
+        return Err("a subscription is refused".into());
+    }
+    let body = remoting::message::deflate(&vec![0; INFLATED_BYTES]);
+    let mut sender = RemotingActor::open(&stage.server, GREEDY, "sender");
+    if !(0..2).all(|_| sender.send_deflated(TOPIC, TOPIC, &body)) {
         return Err("the message is refused".into());
     }
     await_full_output(stage)

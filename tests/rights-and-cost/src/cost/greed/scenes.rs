@@ -39,6 +39,8 @@ pub enum Scene {
     Pulls,
     /// Leaves requests waiting with long selectors until it is refused.
     Filters,
+    /// Subscribes to small messages that inflate to large ones, and does not read.
+    Inflation,
     /// Sends small messages to many queues, all at once.
     Burst,
     /// Sends tiny messages, each with a de-duplication key, to a queue without consumers.
@@ -56,8 +58,8 @@ pub enum Scene {
 impl Scene {
     pub fn of(interface: Interface) -> &'static [Scene] {
         use Scene::{
-            Answers, Batches, Burst, Filters, Keys, Offsets, Output, Pulls, Repeats, Selectors,
-            Subscriptions, Transactions, Uploads,
+            Answers, Batches, Burst, Filters, Inflation, Keys, Offsets, Output, Pulls, Repeats,
+            Selectors, Subscriptions, Transactions, Uploads,
         };
         match interface {
             Interface::Amqp => &[
@@ -68,6 +70,7 @@ impl Scene {
                 Output,
                 Burst,
                 Keys,
+                Inflation,
             ],
             Interface::Stomp => &[
                 Repeats,
@@ -77,6 +80,7 @@ impl Scene {
                 Output,
                 Burst,
                 Selectors,
+                Inflation,
             ],
             Interface::Amqp10 | Interface::Openwire => {
                 &[Repeats, Uploads, Subscriptions, Transactions, Output, Burst]
@@ -136,6 +140,7 @@ impl Scene {
                 let selector = vec!["a=1"; 1_000 + chance.below(200)].join(" OR ");
                 fill(stage, chance, |_| true, |it| it.await_selected(&selector))?;
             }
+            Scene::Inflation => bodies::leave_inflated(stage)?,
             Scene::Burst => burst(stage, chance)?,
             Scene::Keys => send_keys(stage)?,
             Scene::Answers => leave_answers(stage)?,

@@ -8,13 +8,14 @@ use crate::command_batch::{Destination, LeaseTake, TakeMode, TakeOrder};
 use crate::dispatch::filters::FilterEvaluator;
 use crate::dispatch::reads::MessageScan;
 use crate::event::Load;
-use crate::id::{MessageRef, PartitionId, Position};
+use crate::id::{MessageRef, PartitionId, Position, SessionId};
 use crate::shard_state::{EntryLookup, IndexPages, LeaseTerms, PartitionLeases};
 
 /// So many steps of a filter cost as much as looking at a message.
 const FILTER_STEPS_PER_COST: u64 = 64;
 
 pub(super) struct TakeChoice<'a> {
+    receiver: SessionId,
     take: &'a LeaseTake,
     context: LeaseContext<'a>,
     /// Their records are in memory.
@@ -50,12 +51,14 @@ pub(super) fn is_repeated(order: TakeOrder, terms: &LeaseTerms) -> bool {
 
 impl<'a> TakeChoice<'a> {
     pub fn new(
+        receiver: SessionId,
         take: &'a LeaseTake,
         bytes_max: u32,
         room: u64,
         context: LeaseContext<'a>,
     ) -> TakeChoice<'a> {
         TakeChoice {
+            receiver,
             take,
             context,
             chosen: Vec::new(),
@@ -163,7 +166,10 @@ impl<'a> TakeChoice<'a> {
                 }
             };
             let (size, message) = (u64::from(entry.size()), self.context.state.message(entry));
-            if !missing.is_empty() || self.context.records.record(message).is_none() {
+            let (records, receiver) = (self.context.records, self.receiver);
+            let record = records.record(message).filter(|_| missing.is_empty());
+            let size = size + record.map_or(0, |it| records.inflated_bytes(message, it, receiver));
+            if record.is_none() {
                 missing.push(message);
                 missing_bytes += size;
                 if missing_bytes >= u64::from(self.bytes_max) {
@@ -199,6 +205,7 @@ impl<'a> TakeChoice<'a> {
             return Ok(());
         }
         let scan = MessageScan {
+            receiver: self.receiver,
             pages,
             from: untaken.start,
             end: untaken.end,

@@ -210,7 +210,10 @@ impl Dispatch {
             TakeMode::Watch => return TakeOutcome::default(),
         };
         let bytes_max = self.rations.limit(session, take.bytes_max);
-        let (mut choice, mut load) = (TakeChoice::new(take, bytes_max, room, context), None);
+        let (mut choice, mut load) = (
+            TakeChoice::new(session, take, bytes_max, room, context),
+            None,
+        );
         for offset in (*turn..*turn + count).map(|offset| offset % count) {
             *turn = offset;
             if choice.wanted() == 0 || choice.cost >= STEP_COST_MAX {
@@ -244,7 +247,7 @@ impl Dispatch {
         let mut taken = TakeResult {
             stamp: stamps.fold(self.group_leases.table.stamp(context.now), Millis::max),
             messages: Vec::with_capacity(chosen.len()),
-            records: Vec::with_capacity(choice.bytes as usize),
+            records: Vec::with_capacity(choice.bytes.min(bytes_max.into()) as usize),
             ..TakeResult::default()
         };
         for one in &choice.chosen {

@@ -5,7 +5,7 @@ use super::scan::MessageScan;
 use super::{ReadContext, ReadTask};
 use crate::command_batch::{Destination, PartitionRead};
 use crate::event::{CommandAnswer, Load, PartitionBounds, Query, ReadOutcome, ReadResult};
-use crate::id::{MessageRef, PartitionId, Position};
+use crate::id::{MessageRef, PartitionId, Position, SessionId};
 use crate::refusal::Refusal;
 use crate::shard_state::{EntryLookup as Entry, ShardState};
 
@@ -28,12 +28,13 @@ pub(super) enum ReadStep {
 
 impl ReadTask {
     /// Several messages together do not exceed `ration`.
-    pub fn step(self, context: ReadContext<'_>, ration: u32) -> ReadStep {
+    pub fn step(self, context: ReadContext<'_>, receiver: SessionId, ration: u32) -> ReadStep {
         let (shard_state, records) = (context.shard_state, context.records);
         match self {
             ReadTask::Find(message) => match records.record(message) {
                 Some(record) => {
-                    let bytes = record.len() as u64;
+                    let bytes =
+                        record.len() as u64 + records.inflated_bytes(message, record, receiver);
                     ReadStep::Message(message, bytes)
                 }
                 None => ReadStep::Load(Load::Records(vec![message]), ReadTask::Find(message)),
@@ -49,7 +50,7 @@ impl ReadTask {
                 }
                 ReadStep::Done(Ok(CommandAnswer::Bounds(bounds(partition, shard_state))))
             }
-            ReadTask::Read(read) => read_step(read, context, ration),
+            ReadTask::Read(read) => read_step(read, context, receiver, ration),
             ReadTask::Search(search) => search.step(shard_state, records),
         }
     }
@@ -80,7 +81,12 @@ pub(super) fn at_end(read: &PartitionRead, shard_state: &ShardState) -> ReadResu
     }
 }
 
-fn read_step(read: PartitionRead, context: ReadContext<'_>, ration: u32) -> ReadStep {
+fn read_step(
+    read: PartitionRead,
+    context: ReadContext<'_>,
+    receiver: SessionId,
+    ration: u32,
+) -> ReadStep {
     let ReadContext {
         shard_state,
         now,
@@ -121,6 +127,7 @@ fn read_step(read: PartitionRead, context: ReadContext<'_>, ration: u32) -> Read
         };
     }
     let scan = MessageScan {
+        receiver,
         pages,
         from: read.offset,
         end: next,

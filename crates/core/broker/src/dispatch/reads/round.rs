@@ -172,7 +172,7 @@ impl Reads {
             result,
         };
         let ration = round.gate.rations.limit(session, u32::MAX);
-        let event = match task.step(context, ration) {
+        let event = match task.step(context, session, ration) {
             ReadStep::Load(load, task) => {
                 return self.load((session, token), (load, task), origin, round);
             }

@@ -2,7 +2,7 @@
 
 use crate::dispatch::filters::FilterEvaluator;
 use crate::event::{Load, Records};
-use crate::id::{MessageRef, Position};
+use crate::id::{MessageRef, Position, SessionId};
 use crate::shard_state::{EntryLookup, IndexPages, ShardState};
 
 /// One scan examines at most this many index entries; the next one continues there.
@@ -10,6 +10,7 @@ const ENTRIES_MAX: u32 = 4096;
 
 /// Which messages to collect.
 pub(in crate::dispatch) struct MessageScan<'a> {
+    pub receiver: SessionId,
     pub pages: &'a IndexPages,
     pub from: Position,
     /// Messages from here on are not examined.
@@ -24,7 +25,7 @@ pub(in crate::dispatch) struct MessageScan<'a> {
 /// The messages found.
 pub(in crate::dispatch) struct ScannedMessages {
     pub messages: Vec<(Position, MessageRef)>,
-    /// The size of their records.
+    /// The size of their records, and of the bodies that are inflated for the receiver.
     pub bytes: u64,
     /// Where to continue.
     pub next: Position,
@@ -84,6 +85,11 @@ impl MessageScan<'_> {
                 match records.record(message) {
                     Some(record) if missing.is_empty() => {
                         if matches(at, record) {
+                            let size =
+                                size + records.inflated_bytes(message, record, self.receiver);
+                            if found > 0 && bytes + size > u64::from(self.bytes_max) {
+                                break;
+                            }
                             bytes += size;
                             messages.push((at, message));
                         }
