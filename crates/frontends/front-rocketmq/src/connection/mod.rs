@@ -253,7 +253,8 @@ impl ConnectionParts {
         {
             at += size;
             self.handle_command(&rest[..size], &command, scope);
-            scope.cx.topology.work().charge(cost::REQUEST);
+            // Its named fields cost more than a frame of another protocol.
+            scope.cx.topology.work().charge(cost::COMMAND);
         }
         match self.input.is_closing() {
             true => input.end(),
