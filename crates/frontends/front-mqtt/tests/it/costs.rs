@@ -226,6 +226,8 @@ fn a_large_session_is_resumed_while_its_user_has_its_share_of_the_memory() {
     let plain = (0..2000).map(|number| format!("n/{number}"));
     let shared = (0..400).map(|number| format!("$share/g/s/{number}"));
     stored_session(node, &Vec::from_iter(plain.chain(shared)));
+    // The broker needs the budget of two milliseconds to end 401 consumers.
+    node.advance_time(10);
     let mut sender = MqttPeer::open(node, clean("p"));
     sender.publish(node, "n/7", "kept", 1);
     let account = node.topology().memory().clone();
