@@ -321,7 +321,9 @@ def start_core(s, stack, collector):
     names = [f"127.0.0.1:{port}" for port in free_ports(3)]
     variables = {
         "OTEL_EXPORTER_OTLP_ENDPOINT": collector.grpc, "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc",
-        "OTEL_SERVICE_NAME": "core", "TROIKA__CLUSTER__ELECTION_TIMEOUT_MS": 30_000, **QUICK}
+        "OTEL_SERVICE_NAME": "core", "TROIKA__CLUSTER__ELECTION_TIMEOUT_MS": 30_000, **QUICK,
+        # The agent rewrites the Java client's classes in the middle of its handshake.
+        "TROIKA__AMQP__HANDSHAKE_TIMEOUT": 100_000}
     flags = ["--cluster-nodes", ",".join(names), "--cluster-secret-file", secret, "--cluster-advertise"]
     for kind, name in zip([Member, Member, Troika], names, strict=True):
         node = stack.enter_context(contextlib.closing(kind(s, *flags, name, **variables)))
