@@ -112,11 +112,12 @@ impl Connection {
         self.unsent() + sent - sent / 8
     }
 
-    /// What counts for the bound of all output. That includes the answers in the translation of gRPC.
+    /// What counts for the bound of all output. That includes the answers in the translation of gRPC, twice: it also
+    /// has their frames, or their encoded form.
     pub fn counted_output(&self) -> usize {
         let translated =
             (self.grpc.as_ref()).map_or(0, |it| it.output_bytes.load(Ordering::Relaxed));
-        self.held_output() + translated
+        self.held_output() + 2 * translated
     }
 
     /// An I/O thread gets the next portion while it writes the last one.
