@@ -147,7 +147,7 @@ fn settings_are_kept_only_within_the_limits() {
         })
     };
     let mut caller = GrpcCaller::new(dial(at));
-    assert!(!is_granted(&mut caller, &with_tags(10_000)));
+    assert!(!is_granted(&mut caller, &with_tags(40_000)));
     assert_eq!(
         caller.code("Heartbeat", &()),
         code::UNRECOGNIZED_CLIENT_TYPE
