@@ -10,18 +10,21 @@ use crate::mqtt_objects::device::MqttDevice;
 #[test]
 fn a_device_finds_its_session_and_its_messages() {
     let (old, here) = (MigrationSide::start(""), MigrationSide::start(WITH_MQTT));
-    let queue = |name: &str| {
+    // An import would join the two queues already.
+    for (name, key) in [
+        ("aqos0", "news.#"),
+        ("aqos1", "orders.*"),
+        ("bqos0", "other"),
+    ] {
         let name = format!("mqtt-subscription-{name}");
-        json!({"name": name, "durable": true, "arguments": {"x-expires": 86_400_000}})
-    };
-    let binding = |name: &str, key: &str| {
-        let name = format!("mqtt-subscription-{name}");
-        json!({"source": "amq.topic", "destination": name, "destination_type": "queue", "routing_key": key})
-    };
-    old.import(&json!({
-        "queues": [queue("aqos0"), queue("aqos1"), queue("bqos0"), {"name": "mqtt-will-a", "durable": true}],
-        "bindings": [binding("aqos0", "news.#"), binding("aqos1", "orders.*"), binding("bqos0", "other")],
-    }));
+        old.declare(
+            &name,
+            json!({"durable": true, "arguments": {"x-expires": 86_400_000}}),
+        );
+        let path = format!("/bindings/%2F/e/amq.topic/q/{name}");
+        old.http("POST", &path, &json!({"routing_key": key}));
+    }
+    old.declare("mqtt-will-a", json!({"durable": true}));
     for key in ["news.eu", "orders.1", "other"] {
         old.publish("amq.topic", key, "m", json!({"delivery_mode": 2}));
     }
