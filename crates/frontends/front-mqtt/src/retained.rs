@@ -2,10 +2,10 @@
 //!
 //! While the broker copies for a subscription of a durable session, the session's queue has a *mark*: the bookmark
 //! `c<number>`, with a hash of the binding key as its number. A CONNECT that finds a mark of an earlier lead starts the
-//! copying again.
+//! copying again. One log entry removes all marks of a queue, when its last copy is done.
 //!
-//! Caveat: it starts from the first topic, also for other subscriptions with the same hash. So the client gets some
-//! retained messages twice, as it would after a second SUBSCRIBE.
+//! Caveat: it starts from the first topic, for all subscriptions with a mark. So the client gets some retained messages
+//! twice, as it would after a second SUBSCRIBE.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl UnfinishedCopies {
         known.requests - added
     }
 
-    /// Removes a mark of an earlier lead, as soon as it has no requests.
+    /// Removes a mark of an earlier lead, as soon as its queue has no requests.
     pub fn adopt(&mut self, queue: QueueId, mark: u16) {
         self.add(queue, mark, 0);
         self.answered.insert(number_of(queue, mark));
@@ -115,16 +115,20 @@ impl UnfinishedCopies {
 
     #[cold]
     fn remove_finished(&mut self, cx: &mut Context<'_>) {
-        let mut finished = BTreeMap::<QueueId, Vec<u16>>::new();
-        for number in std::mem::take(&mut self.answered) {
-            if self.marks[&number].requests == 0
-                && let Some(it) = self.marks.remove(&number)
-                && cx.topology.queue_by_id(it.queue).is_some()
-            {
-                finished.entry(it.queue).or_default().push(it.mark);
+        let answered = std::mem::take(&mut self.answered).into_iter();
+        let queues = BTreeSet::from_iter(answered.map(|number| self.marks[&number].queue));
+        for queue in queues {
+            let own = number_of(queue, 1)..=number_of(queue, MARK_MAX);
+            if self.marks.range(own).any(|(_, it)| it.requests > 0) {
+                continue;
             }
-        }
-        for (queue, marks) in finished {
+            let marks = Vec::from_iter(self.marks_of(queue));
+            for mark in &marks {
+                self.marks.remove(&number_of(queue, *mark));
+            }
+            if cx.topology.queue_by_id(queue).is_none() {
+                continue;
+            }
             let remove = Exception::SessionUpkeep.permit(set_marks(queue, &marks, None));
             cx.commands.push(UPKEEP_SESSION, remove);
         }
