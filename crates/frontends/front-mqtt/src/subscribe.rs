@@ -188,9 +188,10 @@ impl MqttConnection {
             Vec::<WantedCopies>::new(),
         );
         let (mut count, mut shares) = (self.filters.count(), self.filters.shared().len());
+        let mut common = None;
         for (filter, options) in packet.filters.skip(pending.first).take(FILTER_SLICE) {
             let planned = self
-                .plan_filter((filter, options, id), scope)
+                .plan_filter((filter, options, id), &mut common, scope)
                 .and_then(|planned| {
                     let is_new = self.filters.with_key(&planned.key).is_empty()
                         && !pending.added.contains_key(&planned.key);
@@ -250,9 +251,11 @@ impl MqttConnection {
         self.copy_retained(copies, scope)
     }
 
+    /// The filters of a packet mostly have equal arguments, and share those in `common`.
     fn plan_filter(
         &self,
         (filter, mut options, id): (&str, MqttSubscriptionOptions, Option<u32>),
+        common: &mut Option<(MqttSubscriptionOptions, Arc<[u8]>)>,
         scope: &MqttScope<'_, '_>,
     ) -> Result<MqttSubscription, MqttFault> {
         let invalid = || {
@@ -275,14 +278,24 @@ impl MqttConnection {
         } else if self.terms.is_bridge && self.version() < MqttVersion::V5 {
             (options.no_local, options.retain_as_published) = (true, true);
         }
-        let filter = filter.into();
-        let stored = StoredSubscription {
-            filter,
-            options,
-            id,
+        let encode = || {
+            let filter = filter.into();
+            let stored = StoredSubscription {
+                filter,
+                options,
+                id,
+            };
+            stored.arguments(&key)
+        };
+        // The arguments of the others can have the filter.
+        let arguments = if place.is_none() && scope.shared.mapping == TopicMapping::Swap {
+            common.take_if(|(known, _)| *known != options);
+            Arc::clone(&common.get_or_insert_with(|| (options, encode())).1)
+        } else {
+            encode()
         };
         Ok(MqttSubscription {
-            arguments: stored.arguments(&key),
+            arguments,
             key,
             stored: SubscriptionTerms { options, id },
             is_permitted: true,
