@@ -128,6 +128,7 @@ fn every_program_on_disk_is_run() {
         "stream_migration".into(),
         "logins_brokers".into(),
         "logins_clients".into(),
+        "logins_event_tables".into(),
         "logins_http".into(),
         "logins_http_tables".into(),
         "logins_ldap".into(),
