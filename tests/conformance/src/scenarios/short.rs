@@ -25,11 +25,13 @@ pub const SHORT_RUN: &[&str] = &[
     "mqtt_paho",
     "mqtt_paho_go",
     "mqtt_partners",
+    "mqtt_settings",
     "mqtt_tools",
     // Those of streams.
     "stream.StreamClient",
     "stream_frames",
     "stream_go",
+    "stream_node",
     "stream_rstream",
     // Messages across protocols.
     "stomp_to_jms",
