@@ -287,8 +287,7 @@ def fifo_partial_acks(t):
     consumer.change(m3, 0)
     t.saw("while an earlier one is invisible", t.gather(0), "nothing")
     t.release(m1)
-    again = t.gather(2)
-    t.saw("the rest", again, "m1*2 m3*2")
+    t.saw("the rest", t.gather(4), "m1*2 m2*2 m3*2 m4*1")
     t.saw("an ack with an old handle", lambda: consumer.ack(m1), "done", "refused 40013")
     t.saw("offsets", t.offsets, "offset 1, diff 4")
 
@@ -346,7 +345,8 @@ def restart(t, is_ordered=False):
     t.saw("an ack", lambda: consumer.ack(m3), "done")
     t.saw("offsets", t.offsets, "offset 1, diff 3")
     t.release(m1)
-    t.saw("the rest", t.gather(1), "m1*3")
+    rest = ["m1*3", "m2*3", "m3*3"] if is_ordered else ["m1*3"]
+    t.saw("the rest", t.gather(len(rest)), " ".join(rest))
 
 
 def fifo_restart(t):

@@ -4,7 +4,8 @@
 //! - Each delivery has a higher count than the one before.
 //! - A receipt is valid until its lease expires. One that was replaced settles nothing.
 //! - The cursor passes only messages that were acknowledged, or that the group does not want.
-//! - In strict order, a message comes only when all earlier ones are acknowledged or come with it.
+//! - In strict order, a message comes only when all earlier ones are acknowledged or come with it. An
+//!   acknowledgement counts there only if those of all earlier messages do.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ pub(crate) type LeasedPlace = (u32, u64);
 #[derive(Debug, Default)]
 pub(crate) struct LeaseJudge {
     messages: BTreeMap<LeasedPlace, JudgedLease>,
+    is_strict: bool,
     /// Receipts that are known to be replaced.
     pub stale: Vec<(LeasedPlace, Millis)>,
 }
@@ -43,6 +45,26 @@ pub(crate) struct UsedReceipt {
 }
 
 impl LeaseJudge {
+    pub fn of_strict_order() -> LeaseJudge {
+        LeaseJudge {
+            is_strict: true,
+            ..LeaseJudge::default()
+        }
+    }
+
+    /// Whether the message can come again with an earlier one, although it is acknowledged.
+    fn follows_open_message(&self, place: LeasedPlace) -> bool {
+        let mut earlier = self.messages.range((place.0, 0)..place);
+        self.is_strict && earlier.any(|(_, known)| !known.is_done)
+    }
+
+    /// A take in strict order has left out these messages before `place`, so they must never come again.
+    pub fn left_out(&mut self, place: LeasedPlace, is_left_out: impl Fn(LeasedPlace) -> bool) {
+        for (earlier, known) in self.messages.range_mut((place.0, 0)..place) {
+            known.is_done |= is_left_out(*earlier);
+        }
+    }
+
     /// The messages whose receipts the client has not used.
     pub fn held(&self) -> Vec<LeasedPlace> {
         let held = self
@@ -92,8 +114,12 @@ impl LeaseJudge {
     }
 
     pub fn acknowledging(&mut self, place: LeasedPlace) -> UsedReceipt {
+        let is_early = self.follows_open_message(place);
         let (known, used) = self.use_receipt(place);
         known.may_be_done = true;
+        if is_early {
+            known.hidden_until = Millis(0);
+        }
         used
     }
 
@@ -108,8 +134,9 @@ impl LeaseJudge {
         ensure(is_valid != Some(false) || !must_be_valid, || {
             format!("the lease of {used:?} is lost")
         })?;
+        let is_early = self.follows_open_message(used.place);
         let known = self.messages.get_mut(&used.place).expect("it was held");
-        known.is_done |= is_valid.unwrap_or(must_be_valid);
+        known.is_done |= is_valid.unwrap_or(must_be_valid) && !is_early;
         Ok(())
     }
 

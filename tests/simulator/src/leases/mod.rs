@@ -108,7 +108,11 @@ impl LeaseScenario {
                 _ => Box::new(SimPopClient::default()),
             },
             counters: SimCounters::default(),
-            judges: Default::default(),
+            judges: [
+                LeaseJudge::default(),
+                LeaseJudge::default(),
+                LeaseJudge::of_strict_order(),
+            ],
             numbers: BTreeMap::new(),
             appended: 0,
             pending: BTreeMap::new(),
@@ -288,9 +292,9 @@ impl LeaseScenario {
                     let judge = &mut self.judges[group];
                     judge.delivered(*place, *count, stamp, sent.plus(lease_ms), now)?;
                     if group == STRICT {
-                        judge.passed(*place, |earlier| {
-                            messages.iter().all(|one| one.0 != earlier)
-                        })?;
+                        let is_left_out = |earlier| messages.iter().all(|one| one.0 != earlier);
+                        judge.passed(*place, is_left_out)?;
+                        judge.left_out(*place, is_left_out);
                     }
                 }
                 Ok(())

@@ -106,6 +106,9 @@ pub enum TakeOrder {
     Free,
     /// A partition gives nothing while it has a lease that has not expired. But a take with the same `attempt` as
     /// these leases gets their messages again, which counts as no redelivery. 0 equals no attempt.
+    ///
+    /// An acknowledgement counts only once the earlier messages of its take are acknowledged. If one of them is
+    /// delivered again, all after it come again, too.
     Strict {
         attempt: u64,
     },

@@ -12,10 +12,11 @@ use crate::id::{Millis, Position};
 pub struct LeaseTerms {
     /// A receipt must have it.
     pub stamp: Millis,
+    /// 0 for a message that is [acknowledged early](LeaseTerms::acknowledged_early).
     pub until: Millis,
     pub first_taken: Millis,
     pub redeliveries: u32,
-    /// See [`TakeOrder::Strict`](crate::command_batch::TakeOrder::Strict).
+    /// See [`TakeOrder::Strict`](crate::command_batch::TakeOrder::Strict). 0 for a take in free order.
     pub attempt: u64,
 }
 
@@ -198,6 +199,26 @@ impl PartitionLeases {
 }
 
 impl LeaseTerms {
+    /// The `attempt` of a take in strict order that has none.
+    pub(crate) const UNNAMED_ATTEMPT: u64 = u64::MAX;
+
+    pub(crate) fn is_strict(&self) -> bool {
+        self.attempt != 0
+    }
+
+    /// The terms of a message in strict order that is acknowledged before an earlier one. Older programs take them
+    /// for those of an expired lease.
+    pub(crate) fn acknowledged_early(self) -> LeaseTerms {
+        LeaseTerms {
+            until: Millis(0),
+            ..self
+        }
+    }
+
+    pub(crate) fn is_acknowledged_early(&self) -> bool {
+        self.is_strict() && self.until == Millis(0)
+    }
+
     /// The values for two adjacent ranges add up to that for both.
     fn checksum(&self, range: &Range<Position>) -> u64 {
         let words = [

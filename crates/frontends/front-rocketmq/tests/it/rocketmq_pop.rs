@@ -190,19 +190,40 @@ fn ordered_messages_block_their_queue() {
 }
 
 #[test]
-fn an_ordered_message_that_was_passed_over_comes_again_without_later_ones() {
-    for count in ["3", "32"] {
+fn an_ordered_retry_begins_at_the_first_unacknowledged_message() {
+    let all = ["m0", "m1", "m2", "m3", "m4"];
+    for count in [1, 3, 5] {
         let mut test = PopTest::with(5);
         let first = test.pop(&[("order", "true"), ("maxMsgNums", "3")]);
         assert_eq!([test.ack(&first, "1"), test.ack(&first, "2")], [0, 0]);
         test.world.advance_time(10_000);
-        let ordered = [("order", "true"), ("maxMsgNums", count)];
-        let again = test.pop(&ordered);
-        assert_eq!(again.bodies(), ["m0"]);
-        assert_eq!(test.pop(&ordered).code, 210);
-        assert_eq!(test.ack(&again, "0"), 0);
-        assert_eq!(test.pop(&ordered).bodies(), ["m3", "m4"]);
+        let again = test.pop(&[("order", "true"), ("maxMsgNums", &count.to_string())]);
+        assert_eq!(again.bodies(), all[..count]);
+        let ordered = [("order", "true"), ("maxMsgNums", "32")];
+        for offset in (0..count).rev() {
+            assert_eq!(test.pop(&ordered).code, 210);
+            assert_eq!(test.ack(&again, &offset.to_string()), 0);
+        }
+        assert_eq!(test.progress().0, count as i64);
+        if count < all.len() {
+            assert_eq!(test.pop(&ordered).bodies(), all[count..]);
+        }
     }
+}
+
+#[test]
+fn ordered_acks_that_come_early_survive_a_crash_and_leave_skipped_messages_out() {
+    let mut test = PopTest::with(6);
+    let even = [("order", "true"), ("expType", "TAG"), ("exp", "t0")];
+    let first = test.pop(&even);
+    assert_eq!(test.ack(&first, "4"), 0);
+    test.world.advance_time(10_000);
+    let again = test.pop(&even);
+    assert_eq!(again.bodies(), ["m0", "m2", "m4"]);
+    assert_eq!([test.ack(&again, "4"), test.ack(&again, "2")], [0, 0]);
+    test.restart();
+    assert_eq!(test.ack(&again, "0"), 0);
+    assert_eq!(test.progress(), (6, 6));
 }
 
 #[test]

@@ -130,12 +130,7 @@ impl<'a> TakeChoice<'a> {
                 true,
             )
         } else if leases.next_expiry(now).is_none() {
-            // After a gap, new messages must not share a take with these: they could be finished first, too.
-            let has_gap = leases.messages() < leases.next().0 - leases.cursor().0;
-            (
-                leases.runs().flat_map(each).take(wanted).collect(),
-                !has_gap,
-            )
+            (leases.runs().flat_map(each).take(wanted).collect(), true)
         } else {
             let same = leases
                 .runs()

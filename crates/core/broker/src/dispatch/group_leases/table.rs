@@ -312,7 +312,7 @@ impl Dispatch {
         }
     }
 
-    /// Ends the leases that have the stamp of the receipt.
+    /// Ends the leases that have the stamp of the receipt. In strict order, each one stays until those before it end.
     pub(crate) fn acknowledge_leases(
         &mut self,
         receipt: &LeaseReceipt,
@@ -325,15 +325,37 @@ impl Dispatch {
             && let Some((run, terms)) = leases.first_in(rest.clone())
         {
             rest.start = run.end;
-            if terms.stamp == receipt.stamp {
-                self.change_leases(key, LeaseChange::Ended(run));
-                self.group_leases.wake(key);
-                outcome = Some(ReceiptOutcome::Valid(terms.stamp));
-            } else {
+            let is_early = terms.is_strict() && leases.cursor() < run.start;
+            if terms.stamp != receipt.stamp {
                 outcome.get_or_insert(ReceiptOutcome::Replaced);
+                continue;
             }
+            if !is_early {
+                self.change_leases(key, LeaseChange::Ended(run));
+                if terms.is_strict() {
+                    self.end_acknowledged_early(key, terms.stamp);
+                }
+            } else if terms.is_acknowledged_early() {
+                continue;
+            } else {
+                let kept = Box::new((run, terms.acknowledged_early()));
+                self.change_leases(key, LeaseChange::Granted(kept));
+            }
+            self.group_leases.wake(key);
+            outcome = Some(ReceiptOutcome::Valid(terms.stamp));
         }
         outcome.unwrap_or_else(|| without_lease(receipt, state))
+    }
+
+    /// Ends the leases of the take with this stamp that have only waited for those before them.
+    fn end_acknowledged_early(&mut self, key: LeaseKey, stamp: Millis) {
+        let first = |table: &LeaseTable| table.leases(key)?.runs().next();
+        while let Some((run, terms)) = first(&self.group_leases.table)
+            && terms.stamp == stamp
+            && terms.is_acknowledged_early()
+        {
+            self.change_leases(key, LeaseChange::Ended(run));
+        }
     }
 
     pub(crate) fn extend_lease(
@@ -347,7 +369,8 @@ impl Dispatch {
         let start = receipt.positions.start;
         let one = start..Position(start.0.saturating_add(1));
         let leases = self.group_leases.table.leases(key);
-        let Some((one, terms)) = leases.and_then(|leases| leases.first_in(one)) else {
+        let lease = leases.and_then(|leases| leases.first_in(one));
+        let Some((one, terms)) = lease.filter(|(_, terms)| !terms.is_acknowledged_early()) else {
             return without_lease(receipt, state);
         };
         if terms.stamp != receipt.stamp {

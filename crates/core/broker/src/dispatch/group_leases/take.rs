@@ -299,6 +299,7 @@ impl Dispatch {
                 redeliveries: first.redeliveries,
                 attempt: match take.order {
                     TakeOrder::Free => 0,
+                    TakeOrder::Strict { attempt: 0 } => LeaseTerms::UNNAMED_ATTEMPT,
                     TakeOrder::Strict { attempt } => attempt,
                 },
             };

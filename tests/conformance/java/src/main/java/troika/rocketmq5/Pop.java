@@ -251,9 +251,8 @@ public final class Pop {
     client.ack(gapped, handle(batch.get(1)));
     client.ack(gapped, handle(batch.get(2)));
     client.changeInvisibleTime(gapped, handle(batch.get(0)), 100);
-    String retried = shown(awaitPop(gapped, inOrder("f").andThen(three)));
-    s.check(retried.startsWith("m0*1") && !retried.contains("m3"), "no later message, but " + retried);
-    s.ok("an ordered message is retried without later ones");
+    s.equal("m0*1 m1*1 m2*1", shown(awaitPop(gapped, inOrder("f").andThen(three))), "the retry");
+    s.ok("an ordered batch is retried from its first unacknowledged message");
   }
 
   private void waiting() throws Exception {

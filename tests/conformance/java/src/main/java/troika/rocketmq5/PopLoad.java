@@ -76,6 +76,7 @@ public final class PopLoad {
     for (MessageExt message : messages) {
       record.write("d " + PopClient.text(message) + " " + Math.min(message.getReconsumeTimes(), 1));
     }
+    int acknowledged = 0;
     for (MessageExt message : messages) {
       long id = Long.parseLong(PopClient.text(message));
       if (id % (isOrdered ? 997 : 50) == 0 && message.getReconsumeTimes() == 0) continue;
@@ -87,7 +88,11 @@ public final class PopLoad {
       }
       boolean isAnswered = client.ack(topic, handle).getStatus() == AckStatus.OK;
       // After the expiry, the same answer can mean that the handle is stale.
-      if (isAnswered && System.nanoTime() - began < INVISIBLE_MS * 1_000_000 / 2) record.write("a " + id);
+      if (!isAnswered || System.nanoTime() - began >= INVISIBLE_MS * 1_000_000 / 2) continue;
+      // An ordered message comes again with an earlier one.
+      if (isOrdered && messages.indexOf(message) > acknowledged) continue;
+      acknowledged++;
+      record.write("a " + id);
     }
   }
 }
