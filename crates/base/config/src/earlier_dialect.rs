@@ -3,7 +3,9 @@
 //! In that release, only `troika rabbitmq-server` and the keys of RabbitMQ's STOMP plugins chose RabbitMQ's dialect.
 //! Since b3e03e10, all of RabbitMQ's files and variables do. A directory that b3e03e10 has run keeps that rule.
 //!
-//! Caveat: neither a backup nor the copy of a new member has the mark.
+//! Backups and the copies of new members get the mark, too.
+//!
+//! Caveat: nothing tells whether a copy that an earlier release has made or sent comes from e13c1b2e.
 
 use std::fs::File;
 use std::io;
@@ -15,11 +17,16 @@ pub(crate) const KEY: &str = "listeners.stomp_dialect";
 /// An empty file in the data directory.
 pub const MARK: &str = "from-e13c1b2e";
 
-/// Every later release writes `log/synced` when it opens the log. A restored backup lacks that file, too, but also
-/// those that only a running server writes.
+/// Every later release writes `log/synced` when it opens the log, and this one also when it installs a copy. A backup
+/// lacks that file, too, but also those that only a running server writes.
 fn was_last_run_by_it(data_dir: &Path) -> bool {
     let has = |name: &str| data_dir.join(name).exists();
     has("node") && !has("log/synced") && (has("changes.log") || has("member"))
+}
+
+pub fn comes_from_it(data_dir: &Path) -> bool {
+    // In this order, a standby cannot miss both while the active server starts.
+    was_last_run_by_it(data_dir) || data_dir.join(MARK).exists()
 }
 
 /// Removes the mark when it is dropped, unless the log has been opened. So a refused start changes nothing.
@@ -45,18 +52,27 @@ pub fn write_mark(data_dir: &Path) -> io::Result<ProvisionalMark<'_>> {
 }
 
 impl ServerConfig {
+    fn has_later_dialect(&self) -> bool {
+        self.listeners.stomp_dialect == ConfiguredDialect::Rabbitmq
+            && comes_from_it(&self.data_dir.0)
+    }
+
+    /// For a running server whose data directory has got a copy, which may have the mark.
+    pub fn follow_dialect_of_copy(&mut self) {
+        let is_earlier = |new: ServerConfig| !new.has_later_dialect();
+        if self.has_later_dialect() && self.read_again().is_ok_and(is_earlier) {
+            self.keep_earlier_dialect();
+        }
+    }
+
     /// For settings that name no dialect by the rules of e13c1b2e.
     pub(crate) fn keep_earlier_dialect(&mut self) {
-        let data_dir = self.data_dir.0.as_path();
-        // In this order, a standby cannot miss both while the active server starts.
-        if self.listeners.stomp_dialect == ConfiguredDialect::Rabbitmq
-            && (was_last_run_by_it(data_dir) || data_dir.join(MARK).exists())
-        {
+        if self.has_later_dialect() {
             self.listeners.stomp_dialect = ConfiguredDialect::Activemq;
             self.foreign.places.retain(|(key, _)| *key != KEY);
             self.warnings.push(format!(
-                "STOMP keeps ActiveMQ's dialect, because the data directory comes from release e13c1b2e; set {KEY}, \
-                 or a new node or a restored backup speaks RabbitMQ's"
+                "STOMP keeps ActiveMQ's dialect, because the data directory comes from release e13c1b2e; {KEY} \
+                 chooses the dialect"
             ));
         }
     }

@@ -182,7 +182,7 @@ pub use scrub::ScrubPace;
 pub use sim_disk::{CrashLoss, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
 pub use store::{CheckedStore, CompactionCandidate, SegmentHold, SegmentSpace, Store, StoreSpace};
-pub use sync_record::LastEntry;
+pub use sync_record::{LastEntry, create_blank_sync_record};
 pub use tail_damage::TailDamage;
 pub use walk::{LogEntries, LogVerifier, VerifyProgress};
 pub use wire::{BadWireEntry, WIRE_ENTRY_BYTES_MAX, WIRE_HEADER_BYTES};

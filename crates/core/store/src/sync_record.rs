@@ -83,6 +83,14 @@ impl RecordedSync {
     }
 }
 
+/// Gives a copy of a log a durable file that says nothing. Without any, it would look like the log of an earlier
+/// release.
+pub fn create_blank_sync_record(disk: &dyn Disk) -> Result<(), StoreError> {
+    let created = open_or_create(disk, FILE).and_then(|file| file.sync_data());
+    let durable = created.and_then(|()| disk.sync_dir("log"));
+    durable.map_err(StoreError::io(FILE, "create"))
+}
+
 /// The open file. Only the holder of the log writes it.
 pub(crate) struct SyncRecord {
     file: Arc<dyn DiskFile>,

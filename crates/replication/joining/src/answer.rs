@@ -11,6 +11,7 @@ use crate::copy::LITTLE_BYTES;
 use crate::joiner::Joiner;
 use crate::message::{FILES_MAX, JoinAnswer, JoinRequest, NodeIntroduction, REQUEST_BYTES_MAX};
 use crate::node::{LocalNode, LocalStanding, SourceLoad};
+use crate::origin;
 use crate::pace::CopyPace;
 use crate::succession::Lineage;
 
@@ -68,6 +69,10 @@ impl Joiner {
                     lineage: Lineage::read(&*self.settings.disk, view.cluster),
                 }),
                 LocalStanding::Alone { .. } => Err("it belongs to no cluster".to_owned()),
+            },
+            JoinRequest::Origin => match origin::is_marked(&*self.settings.disk) {
+                Ok(is_marked) => Ok(JoinAnswer::Origin { is_marked }),
+                Err(error) => Err(error.to_string()),
             },
             JoinRequest::Offsets { cluster } => {
                 require_member(node, cluster)?;

@@ -94,6 +94,11 @@ impl<'a> MemberCopy<'a> {
         written.map_err(|error| self.disk_failed(error))
     }
 
+    pub fn give_origin(&mut self, is_marked: bool) -> Result<(), JoinObstacle> {
+        let written = self.draft.give_origin(is_marked);
+        written.map_err(|error| self.disk_failed(error))
+    }
+
     fn is_from(&self, source: &str) -> bool {
         self.origin.as_ref().is_some_and(|(name, _)| name == source)
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use store::{BackupFile, Disk, Inspection, MemberRecord, SegmentKey, StoreError, Term};
 
 use crate::error::failed;
-use crate::files::{FolderDisk, LOG, PAGES, remove_folder};
+use crate::files::{FolderDisk, LOG, PAGES, remove_folder, write_mark};
+use crate::origin::ORIGIN_MARK;
 use crate::stored_log::LogEnding;
 use crate::succession::Lineage;
 
@@ -181,6 +182,14 @@ impl CopyDraft {
 
     pub fn give_lineage(&self, lineage: &Lineage) -> Result<(), StoreError> {
         lineage.write(&*self.folder)
+    }
+
+    pub fn give_origin(&self, is_marked: bool) -> Result<(), StoreError> {
+        store::create_blank_sync_record(&*self.folder)?;
+        if is_marked {
+            write_mark(&*self.folder, ORIGIN_MARK, &[])?;
+        }
+        Ok(())
     }
 }
 

@@ -43,6 +43,7 @@ mod copy;
 mod discovery;
 mod draft;
 mod old_data;
+mod origin;
 mod pace;
 mod seek;
 

@@ -44,6 +44,8 @@ pub enum JoinRequest {
     Found,
     /// Answered by [`JoinAnswer::Lineage`], if the node is a member.
     Lineage,
+    /// Answered by [`JoinAnswer::Origin`].
+    Origin,
     /// A master asks its slave what consumers have committed there. Answered by [`JoinAnswer::Chunk`].
     Offsets { cluster: u128 },
     /// Answered by [`JoinAnswer::Files`]. They are kept until [`JoinRequest::EndCopy`], or until the
@@ -81,6 +83,10 @@ pub enum JoinAnswer {
     Lineage {
         cluster: u128,
         lineage: Lineage,
+    },
+    /// Whether the data directory has the mark of its origin, which a copy must get, too.
+    Origin {
+        is_marked: bool,
     },
     Chunk(Vec<u8>),
     CopyEnded,
@@ -121,6 +127,7 @@ impl JoinRequest {
             JoinRequest::Introduce => out.push(1),
             JoinRequest::Found => out.push(30),
             JoinRequest::Lineage => out.push(31),
+            JoinRequest::Origin => out.push(50),
             JoinRequest::Offsets { cluster } => {
                 out.push(40);
                 out.extend(cluster.to_le_bytes());
@@ -167,6 +174,7 @@ impl JoinRequest {
             1 => JoinRequest::Introduce,
             30 => JoinRequest::Found,
             31 => JoinRequest::Lineage,
+            50 => JoinRequest::Origin,
             40 => JoinRequest::Offsets {
                 cluster: input.u128()?,
             },
@@ -233,6 +241,7 @@ impl JoinAnswer {
                 out.push(4);
                 out.extend_from_slice(bytes);
             }
+            JoinAnswer::Origin { is_marked } => out.push(50 + u8::from(*is_marked)),
             JoinAnswer::CopyEnded => out.push(5),
             JoinAnswer::IntactCopies(count) => out.extend([41, *count]),
             JoinAnswer::NotCommitted => out.push(6),
@@ -261,6 +270,8 @@ impl JoinAnswer {
                 cluster: input.u128()?,
                 lineage: Lineage(input.list(SUCCESSIONS_MAX, JoinReader::succession)?),
             },
+            50 => JoinAnswer::Origin { is_marked: false },
+            51 => JoinAnswer::Origin { is_marked: true },
             5 => JoinAnswer::CopyEnded,
             41 => JoinAnswer::IntactCopies(input.u8()?),
             6 => JoinAnswer::NotCommitted,

@@ -17,6 +17,7 @@ use crate::joiner::{JoinSettings, Joiner};
 use crate::message::{JoinAnswer, JoinRequest, TOO_LONG};
 use crate::node::{LocalNode, LocalStanding};
 use crate::old_data::OldData;
+use crate::origin::ask_origin;
 use crate::succession::{ask_lineage, successor};
 
 /// The pause between two questions whether an admission is committed.
@@ -171,6 +172,7 @@ impl JoinAttempts<'_> {
             false => self.copy.catch_up(target, old.as_ref())?,
         };
         let lineage = ask_lineage(&self.joiner.settings, &target.leader)?;
+        let is_marked = !is_witness && ask_origin(&self.joiner.settings, target)?;
         let number = admit()?;
         self.copy.give_identity(&MemberRecord {
             cluster: target.cluster,
@@ -185,6 +187,9 @@ impl JoinAttempts<'_> {
         })?;
         if let Some((_, lineage)) = lineage {
             self.copy.give_lineage(&lineage)?;
+        }
+        if !is_witness {
+            self.copy.give_origin(is_marked)?;
         }
         let leader = &target.leader;
         self.joiner.report(format!(

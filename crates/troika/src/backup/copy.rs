@@ -20,6 +20,7 @@ use api::answer::{BackupFileRow, BegunBackup};
 use api::client::{ControlClient, ControlClientError};
 use api::question;
 use api::request::{BackupRequest, ControlRequest};
+use config::earlier_dialect;
 use engine::backup::{Index, make_single};
 use engine::offline::OfflineDataDir;
 use engine::{EngineError, EngineSettings};
@@ -92,14 +93,10 @@ pub fn back_up(
     let id = begun.result.id;
     let file = |BackupFileRow { name, bytes }| BackupFile { name, bytes };
     let files: Vec<BackupFile> = begun.rows.into_iter().map(file).collect();
-    let copied = copy_reporting(
-        &mut client,
-        &begun.result,
-        data_dir,
-        target,
-        &files,
-        progress,
-    );
+    let copied = copy_origin(data_dir, target).and_then(|()| {
+        let begun = &begun.result;
+        copy_reporting(&mut client, begun, data_dir, target, &files, progress)
+    });
     client.call(
         &ControlRequest::Backup(BackupRequest::End { id }),
         &mut |_| {},
@@ -117,6 +114,15 @@ pub fn back_up(
     }
     verify(target)?;
     Ok(begun.result.incomplete)
+}
+
+/// Data from release e13c1b2e keeps its [mark](earlier_dialect).
+fn copy_origin(from: &Path, to: &Path) -> Result<(), BackupError> {
+    if earlier_dialect::comes_from_it(from) {
+        let marked = joining::write_mark(&FileDisk::for_owner(to), earlier_dialect::MARK, &[]);
+        marked.map_err(store_error(to))?;
+    }
+    Ok(())
 }
 
 /// Makes a member's files those of a single node whose log ends with entry `end`.
@@ -242,18 +248,19 @@ pub fn restore(
         leave_cluster(&draft, end)?;
     }
     let files = store::unused_files(&ReadOnlyDisk::new(&draft)).map_err(store_error(&draft))?;
+    // The present data may be of that release, and not have its mark yet.
+    copy_origin(data_dir, data_dir)?;
+    copy_origin(backup, data_dir)?;
     if has_data {
         set_aside(&disk, data_dir)?;
     }
-    let moved = disk.create_dir("log").and_then(|()| {
-        // The node id is the last file.
-        for BackupFile { name, .. } in &files {
-            disk.rename(&format!("{DRAFT}/{name}"), name)?;
-        }
-        disk.sync_dir("log")?;
-        disk.sync_dir("")
-    });
-    moved.map_err(io_error(data_dir))?;
+    disk.create_dir("log").map_err(io_error(data_dir))?;
+    store::create_blank_sync_record(&disk).map_err(store_error(data_dir))?;
+    // The node id is the last file.
+    let mut names = files.iter().map(|file| &file.name);
+    let moved = names.try_for_each(|name| disk.rename(&format!("{DRAFT}/{name}"), name));
+    let durable = moved.and_then(|()| disk.sync_dir("log"));
+    (durable.and_then(|()| disk.sync_dir(""))).map_err(io_error(data_dir))?;
     remove_if_there(&draft)
 }
 
@@ -272,9 +279,7 @@ fn set_aside(disk: &dyn Disk, data_dir: &Path) -> Result<(), BackupError> {
             disk.sync_dir(&replaced)?;
             disk.sync_dir("")?;
         }
-        names.retain(|name| {
-            !["lock", member::FILE, config::earlier_dialect::MARK].contains(&&**name)
-        });
+        names.retain(|name| !["lock", member::FILE, earlier_dialect::MARK].contains(&&**name));
         names.sort_by_key(|name| name != "node" && name != store::REWRITE_MARK);
         let dirs = ["log", store::REWRITE_DRAFT].map(String::from).into_iter();
         names.extend(dirs.filter(|dir| data_dir.join(dir).exists()));

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::control::{done, json};
+use crate::released_members::{row, until};
 use crate::server::{OperatorServer, command, free_address, refusal};
+use crate::waiting::dial;
 
 const CONFIG: &str = r#"
 [limits]
@@ -155,23 +158,82 @@ fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
     }
 }
 
+/// A server that RabbitMQ's variables set up.
+fn stomp_server(dir: &Path, flags: &[&str]) -> OperatorServer {
+    let user = "users = [{ name = 'app', password = 'secret' }]";
+    fs::write(dir.join("troika.toml"), user).unwrap();
+    let mut command = command(dir);
+    command.args(["--stomp-port", "0"]).args(flags);
+    command.env("RABBITMQ_DEFAULT_USER", "first");
+    let mut server = OperatorServer::of(command, dir.join("log"));
+    server.ready();
+    server
+}
+
+/// The dialect that the port speaks.
+fn spoken_dialect(dir: &Path) -> &'static str {
+    let status = until(dir, "status", |_| true);
+    let stomp = row(&status["listeners"], "name", "stomp");
+    let port = u16::try_from(stomp["port"].as_u64().unwrap()).unwrap();
+    let mut stream = dial(([127, 0, 0, 1], port));
+    let connect = b"CONNECT\naccept-version:1.2\nlogin:app\npasscode:secret\n\n\0";
+    stream.write_all(connect).unwrap();
+    let mut answer = Vec::new();
+    BufReader::new(stream).read_until(0, &mut answer).unwrap();
+    let answer = String::from_utf8(answer).unwrap();
+    assert!(answer.starts_with("CONNECTED"), "{answer}");
+    if answer.contains("server:ActiveMQ") {
+        "activemq"
+    } else {
+        "rabbitmq"
+    }
+}
+
+const DIALECTS: [(&str, &str); 2] = [("e13c1b2e", "activemq"), ("b3e03e10", "rabbitmq")];
+
 #[test]
-fn a_directory_of_e13c1b2e_keeps_its_dialect_of_stomp() {
-    for (release, dialect) in [("e13c1b2e", "activemq"), ("b3e03e10", "rabbitmq")] {
-        let dir = tempfile::tempdir().unwrap();
-        copy(
-            &fixture(&format!("{release}/first-run")),
-            &dir.path().join("data"),
-        );
+fn a_directory_of_e13c1b2e_and_its_backups_keep_their_dialect_of_stomp() {
+    for (release, dialect) in DIALECTS {
+        let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [own, restored, copied] = [0, 1, 2].map(|at| dirs[at].path());
+        copy(&fixture(&format!("{release}/first-run")), &own.join("data"));
+        done(copied, &format!("restore {}/data", own.display()));
+        let mut server = stomp_server(own, &[]);
+        server.says(&format!("dialects of STOMP: {dialect} at stomp"));
+        done(own, "backup copy");
+        server.process.end();
+        done(restored, &format!("restore {}/copy", own.display()));
+        for dir in [own, restored, copied] {
+            let _server = stomp_server(dir, &[]);
+            assert_eq!(spoken_dialect(dir), dialect, "{release} {dir:?}");
+        }
+    }
+}
+
+#[test]
+fn a_new_member_speaks_the_dialect_of_its_cluster() {
+    for (release, dialect) in DIALECTS {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [old, new] = [0, 1].map(|at| dirs[at].path());
+        copy(&fixture(&format!("{release}/first-run")), &old.join("data"));
+        let names = [(); 2].map(|()| free_address().to_string());
+        let start = |dir: &Path, name: &str| {
+            fs::write(dir.join("secret"), "0123456789abcdef").unwrap();
+            let flags = [
+                ["--cluster-nodes", &names[0]],
+                ["--cluster-advertise", name],
+                ["--cluster-listen", name],
+                ["--cluster-secret-file", "secret"],
+            ];
+            stomp_server(dir, flags.as_flattened())
+        };
+        let _founder = start(old, &names[0]);
+        // At once, and after a restart.
         for _ in 0..2 {
-            let mut command = command(dir.path());
-            command
-                .args(["--stomp-port", "0"])
-                .env("RABBITMQ_DEFAULT_USER", "app");
-            let mut server = OperatorServer::of(command, dir.path().join("log"));
-            server.ready();
-            server.says(&format!("dialects of STOMP: {dialect} at stomp"));
-            server.process.end();
+            let mut member = start(new, &names[1]);
+            until(new, "cluster status", |it| it["role"] == "follower");
+            assert_eq!(spoken_dialect(new), dialect, "{release}");
+            member.process.end();
         }
     }
 }

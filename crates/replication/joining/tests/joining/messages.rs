@@ -18,6 +18,7 @@ fn requests() -> Vec<JoinRequest> {
         JoinRequest::Introduce,
         JoinRequest::Found,
         JoinRequest::Lineage,
+        JoinRequest::Origin,
         JoinRequest::BeginCopy { cluster },
         JoinRequest::Read {
             file,
@@ -101,6 +102,8 @@ fn answers() -> Vec<JoinAnswer> {
         JoinAnswer::Chunk(vec![1, 2, 3]),
         lineage(2),
         JoinAnswer::CopyEnded,
+        JoinAnswer::Origin { is_marked: false },
+        JoinAnswer::Origin { is_marked: true },
         JoinAnswer::IntactCopies(2),
         JoinAnswer::NotCommitted,
         JoinAnswer::Admitted { number: 9 },
