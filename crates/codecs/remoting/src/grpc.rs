@@ -15,6 +15,8 @@ use crate::signature::SIGNATURE;
 pub const DESCRIBE: i32 = 30_001;
 /// Ends the wait of a pop, which is then answered without messages.
 pub const CANCEL_POP: i32 = 30_002;
+/// From the front end, without an answer. Its remark says why the connection is about to be closed.
+pub const CLOSING: i32 = 30_003;
 
 /// The field with the signed text. Its `Signature` is `hex(HMAC-SHA1(SecretKey, date))`.
 pub const SIGNED_DATE: &str = "grpcDate";

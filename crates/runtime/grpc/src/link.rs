@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use remoting::frame::HEADER_BYTES_MAX;
-use remoting::grpc::opaque_in;
+use remoting::grpc::{CLOSING, opaque_in};
 use remoting::header::Header;
 use remoting::{
     CommandRef, Flag, FrameWriter, Opaque, Prefix, RemotingDecoder, RequestCode, ResponseCode,
@@ -47,12 +47,16 @@ struct FrontendLinkState {
     /// Counts the frames from their first bytes on, so that the event loop never loses sight of them.
     answers: HeldBytes,
     _unread_share: Option<HeldShare>,
-    waiting: HashMap<Opaque, (oneshot::Sender<FrontendAnswer>, Option<CallSlot>)>,
+    waiting: HashMap<Opaque, (oneshot::Sender<FrontendOutcome>, Option<CallSlot>)>,
     last_number: u32,
     /// Of the connection's task.
     waker: Option<Waker>,
     is_closed: bool,
+    /// As the front end has given it.
+    close_reason: Option<String>,
 }
+
+type FrontendOutcome = Result<FrontendAnswer, Status>;
 
 /// A request, without its fields.
 #[derive(Clone, Copy)]
@@ -64,7 +68,7 @@ pub struct FrontendRequest<'a> {
 }
 
 /// A request that is on its way, or was refused at once.
-pub struct AwaitedAnswer(Result<(Opaque, oneshot::Receiver<FrontendAnswer>), Status>);
+pub struct AwaitedAnswer(Result<(Opaque, oneshot::Receiver<FrontendOutcome>), Status>);
 
 /// One whole frame.
 pub struct FrontendAnswer {
@@ -143,8 +147,16 @@ impl FrontendLink {
     pub fn close(&self) {
         let state = &mut *self.0.borrow_mut();
         state.is_closed = true;
-        state.waiting.clear();
+        for (call, _slot) in std::mem::take(&mut state.waiting).into_values() {
+            // Fails if nobody awaits the answer.
+            let _ = call.send(Err(state.closed()));
+        }
         state.wake();
+    }
+
+    /// What the calls of a closed connection are told.
+    pub fn close_text(&self) -> String {
+        self.0.borrow().closed().message
     }
 
     pub fn is_closed(&self) -> bool {
@@ -180,16 +192,18 @@ impl FrontendLink {
             while let Some((size, command)) =
                 RemotingDecoder::default().feed(&bytes[used..]).ok()?
             {
-                if !command.is_response() {
+                if !command.is_response() && command.code == CLOSING {
+                    self.0.borrow_mut().close_reason = command.remark.as_deref().map(str::to_owned);
+                } else if !command.is_response() {
                     on_request(&command);
                 } else if let Some((call, _slot)) =
                     self.0.borrow_mut().waiting.remove(&command.opaque)
                 {
                     // Fails if nobody awaits the answer.
-                    let _ = call.send(FrontendAnswer {
+                    let _ = call.send(Ok(FrontendAnswer {
                         frame: Bytes::copy_from_slice(&bytes[used..][..size]),
                         _held: answers.hold_large(size),
-                    });
+                    }));
                 }
                 used += size;
             }
@@ -224,9 +238,13 @@ impl FrontendLink {
 }
 
 impl FrontendLinkState {
+    fn closed(&self) -> Status {
+        closed(self.close_reason.as_deref())
+    }
+
     fn check_room(&self) -> Result<(), Status> {
         if self.is_closed {
-            return Err(closed());
+            return Err(self.closed());
         }
         if self.waiting.len() >= WAITING_MAX || self.out.len() - self.sent >= UNSENT_BYTES_MAX {
             let message = "too many requests of this connection wait for the broker";
@@ -240,7 +258,7 @@ impl FrontendLinkState {
         &mut self,
         request: FrontendRequest<'_>,
         fields: &dyn Fn(&mut FrameWriter<'_, '_>),
-    ) -> Result<(Opaque, oneshot::Receiver<FrontendAnswer>), Status> {
+    ) -> Result<(Opaque, oneshot::Receiver<FrontendOutcome>), Status> {
         self.check_room()?;
         let opaque = loop {
             self.last_number = self.last_number.wrapping_add(1);
@@ -298,7 +316,7 @@ impl AwaitedAnswer {
 
     /// The answer, whatever its code.
     pub async fn any(self) -> Result<FrontendAnswer, Status> {
-        self.0?.1.await.map_err(|_| closed())
+        self.0?.1.await.map_err(|_| closed(None))?
     }
 
     /// `special` has the gRPC codes that this request gives to some of the front end's.
@@ -316,7 +334,8 @@ impl FrontendAnswer {
     }
 }
 
-fn closed() -> Status {
-    let message = "the broker has closed this connection";
+fn closed(reason: Option<&str>) -> Status {
+    const CLOSED: &str = "the broker has closed this connection";
+    let message = reason.map_or_else(|| CLOSED.to_owned(), |why| format!("{CLOSED}: {why}"));
     Status::new(code::INTERNAL_SERVER_ERROR, message)
 }

@@ -201,7 +201,7 @@ impl GrpcSession {
     /// Ends all calls. Can be repeated.
     pub fn close(&self) {
         self.link.close();
-        self.clients.borrow_mut().close();
+        self.clients.borrow_mut().close(&self.link.close_text());
     }
 }
 

@@ -358,6 +358,19 @@ fn activemq(trial: &mut ClusterTrial) -> Result<String, String> {
         java.step(cluster, &format!("start {}", url.trim()))?;
     }
     java.step(cluster, "flows")?;
+    // A handover tells a plain client why, and the others fail over without an error.
+    let watch = format!("watch tcp://{}:61616", cluster.nodes[PAIR[1]].address);
+    cluster.wait("a JMS client is told of a handover", |cluster| {
+        make_leader(cluster, PAIR[0])?;
+        expect(cluster.passes(PAIR[1], "ready"), "node2 is not ready")?;
+        java.step(cluster, &watch)?;
+        make_leader(cluster, PAIR[1])?;
+        java.expect_output(cluster, "told", &["…an operator asked for it"])
+    })?;
+    java.step(cluster, "flows")?;
+    cluster.wait("node1 leads", |cluster| make_leader(cluster, PAIR[0]))?;
+    PAIR.into_iter()
+        .try_for_each(|node| wait_until_ready(cluster, node))?;
     let mut times = Vec::new();
     for (node, other) in [(PAIR[0], PAIR[1]), (PAIR[1], PAIR[0])] {
         cluster.kill(node);

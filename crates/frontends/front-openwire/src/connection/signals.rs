@@ -29,6 +29,9 @@ impl OpenwireConnection {
             Signal::Close(CloseReason::Expired) => scope.end_for_expiry(),
             Signal::Close(CloseReason::Stopping) => scope.shut_down(),
             Signal::Close(reason) => {
+                if let CloseReason::Dismissed(text) = reason {
+                    scope.announce_dismissal(text);
+                }
                 let reason = reason.to_string();
                 scope.explain_close(&reason);
                 // A command whose rights are not decided is discarded, not refused.

@@ -1,8 +1,10 @@
-//! Agrees on the wire format with a new peer, and tells it when the server stops.
+//! Agrees on the wire format with a new peer, and tells it when the server stops or dismisses it.
 
+use declarations::activemq::error::OpenwireError;
 use gateway::frontend::CloseMode;
 use openwire::{
-    BrokerInfo, OpenwireCommand, ShutdownInfo, WireFormatInfo, WireFormatOptions, negotiate,
+    BrokerInfo, ConnectionError, OpenwireCommand, ShutdownInfo, WireFormatInfo, WireFormatOptions,
+    negotiate,
 };
 
 use super::keep_alive::KeepAlive;
@@ -43,6 +45,22 @@ impl OpenwireScope<'_, '_> {
         let url = ours.url_for(self.client.peer());
         let info = BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url);
         self.send(&OpenwireCommand::BrokerInfo(info));
+    }
+
+    /// A planned step closes the connection. A `failover:` client gets no reason: an error would reach its
+    /// application, which that transport otherwise spares.
+    pub fn announce_dismissal(&mut self, reason: &str) {
+        if self.wire.stomp.is_some() || self.wire.lifecycle.is_closing() {
+            return;
+        }
+        let is_bridge = self.wire.network.is_some() || self.wire.is_dialled();
+        let is_open = self.wire.lifecycle.phase() == OpenwirePhase::Open;
+        if is_open && !is_bridge && !self.client.info().fault_tolerant {
+            let throwable = OpenwireError::jms(reason).throwable();
+            let error = ConnectionError::on(self.client.connection_id(), throwable);
+            self.send(&OpenwireCommand::ConnectionError(error));
+        }
+        self.shut_down();
     }
 
     /// The server stops.

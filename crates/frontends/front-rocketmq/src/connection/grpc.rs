@@ -1,10 +1,10 @@
 //! What the front end does for the translation of gRPC, which keeps no copy of the topology: it describes topics and
-//! groups, checks the type of a sent message, chooses its queue, cancels pops, and finds the message of a lease.
-//! [`remoting::grpc`] has the wire format.
+//! groups, checks the type of a sent message, chooses its queue, cancels pops, finds the message of a lease, and
+//! says why it closes. [`remoting::grpc`] has the wire format.
 
 use broker::command_batch::Command;
 use broker::event::ReadResult;
-use broker::id::{BrokerGroup, PartitionId, Position};
+use broker::id::{BrokerGroup, PartitionId, Position, SessionId};
 use broker::topology::{Address, PartitionsSpec};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
@@ -14,7 +14,9 @@ use gateway::frontend::Context;
 use remoting::body::{GrpcDescription, QueueData, from_slice, to_vec};
 use remoting::grpc::{GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
 use remoting::header::Header;
-use remoting::{CommandRef, ResponseCode};
+use remoting::{
+    CommandRef, Flag, FrameWriter, Language, Opaque, Prefix, ResponseCode, Serialization, Version,
+};
 
 use super::{Request, Responder, RocketmqScope};
 use crate::admin::queue_survey::read_one;
@@ -23,6 +25,21 @@ use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 use crate::produce::retry;
 use crate::produce::retry::SendBack;
+
+/// [`remoting::grpc::CLOSING`].
+pub fn explain_close(session: SessionId, reason: &str, cx: &mut Context<'_>) {
+    let prefix = Prefix {
+        code: remoting::grpc::CLOSING,
+        language: Language::Java,
+        version: Version::V5_3_3,
+        opaque: Opaque(0),
+        flag: Flag::ONEWAY,
+        remark: Some(reason),
+        serialization: Serialization::Binary,
+    };
+    // A reason that does not fit a frame is left out.
+    let _ = FrameWriter::begin(cx.connections.out(session), prefix).finish();
+}
 
 /// Request 36. It names the message as a lease does, and needs no retry topic.
 pub fn dead_letter_leased(

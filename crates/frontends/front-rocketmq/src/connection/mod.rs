@@ -276,10 +276,16 @@ impl ConnectionParts {
 
     pub fn on_signal(&mut self, signal: Signal<'_>, scope: &mut RocketmqScope<'_, '_>) {
         let (session, is_closed) = (scope.caller.session, matches!(signal, Signal::Closed));
+        if let Signal::Close(reason) = signal
+            && scope.caller.identity.is_grpc
+            && !self.input.is_closing()
+        {
+            grpc::explain_close(session, &reason.to_string(), scope.cx);
+        }
         match signal {
             Signal::ShowedLife => self.input.liveness.count_input(scope.cx),
             Signal::Timer => self.input.close_if_idle(session, scope.cx),
-            // The protocol has no farewell, and the server closes the socket.
+            // Remoting has no farewell, and the server closes the socket.
             Signal::Close(CloseReason::Stopping) => {}
             Signal::Close(reason) => self.input.close(session, &reason.to_string(), scope.cx),
             Signal::Closed => scope.shared.close(scope.caller, scope.cx),

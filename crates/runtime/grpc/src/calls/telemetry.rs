@@ -80,12 +80,10 @@ impl TelemetryClients {
         has_room
     }
 
-    pub fn close(&mut self) {
+    pub fn close(&mut self, text: &str) {
         for client in std::mem::take(&mut self.by_id).into_values() {
             if let Some(stream) = client.stream.upgrade() {
-                let _ = stream.send(Err(CallStatus::unavailable(
-                    "the connection is being closed",
-                )));
+                let _ = stream.send(Err(CallStatus::unavailable(text)));
             }
         }
     }

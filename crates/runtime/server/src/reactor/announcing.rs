@@ -4,7 +4,8 @@
 //! told to campaign. So the reason reaches a follower's relay before the election does. The commands of the closing
 //! sessions are dropped with the lead, so the step changes no more than a crash.
 //!
-//! Caveat: a client whose socket is full does not get the reason.
+//! Caveats: a client whose socket is full does not get the reason. For gRPC, another thread writes it, so a relayed
+//! client can miss it.
 
 use std::time::{Duration, Instant};
 
@@ -42,8 +43,8 @@ impl Reactor {
             let it = connections.at(slot)?;
             let is_client = it.local_user.is_none() && !it.is_internal();
             let is_served = it.stage.is_open() && it.authenticated && it.pending_close.is_none();
-            (is_client && is_served && create_tracker(it.peer.protocol).is_none())
-                .then_some(it.session)
+            let may_resume = it.grpc.is_none() && create_tracker(it.peer.protocol).is_some();
+            (is_client && is_served && !may_resume).then_some(it.session)
         });
         sessions.collect()
     }

@@ -361,6 +361,26 @@ fn a_client_may_dial_any_node_also_after_an_election() {
 }
 
 #[test]
+fn a_waiting_receive_is_told_why_a_handover_ends_it() {
+    let nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|leader, follower| {
+        done(&nodes.dir(leader), "topic declare orders");
+        let mut caller = GrpcCaller::new(dial(nodes.at(leader, "grpc")));
+        let request = consume::receive_request("orders", "pushed", "");
+        caller.open("ReceiveMessage", &framed(&request));
+        caller.end();
+        nodes.until("the group exists", || {
+            !nodes.ask(leader, "group show pushed").is_null()
+        });
+        let lead = format!("cluster lead {}", nodes.name(follower));
+        done(&nodes.dir(leader), &lead);
+        let answer: proto::ReceiveMessageResponse = caller.next().unwrap().unwrap();
+        let text = answer.status.unwrap().message;
+        assert!(text.contains("an operator asked for it"), "{text}");
+    });
+}
+
+#[test]
 fn the_limits_of_the_translation_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let (_server, at) = start(dir.path(), "");

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicLong;
+import javax.jms.Connection;
 import javax.jms.JMSException;
 import javax.jms.Message;
 import javax.jms.MessageProducer;
@@ -22,11 +23,13 @@ import org.apache.activemq.ActiveMQConnectionFactory;
 /**
  * JMS clients with {@code failover:} that send to a queue of their own and consume it. The steps are
  * {@code trust FILE}, {@code start URL}, and {@code flows}, which waits for new messages and prints the address of
- * each client's node.
+ * each client's node. {@code watch URL} connects a client without {@code failover:}, and {@code told} prints the first
+ * error that it has got.
  */
 public final class Failover implements Steps.Step {
   private final List<Client> clients = new ArrayList<>();
   private final Queue<String> faults = new ConcurrentLinkedQueue<>();
+  private final Queue<String> told = new ConcurrentLinkedQueue<>();
 
   public static void main(String[] argv) {
     Steps.serve(new Failover());
@@ -40,6 +43,18 @@ public final class Failover implements Steps.Step {
     }
     if (words[0].equals("start")) {
       clients.add(new Client(words[1], "flow-" + clients.size()));
+      return;
+    }
+    if (words[0].equals("watch")) {
+      told.clear();
+      Connection watching = patient(new ActiveMQConnectionFactory(words[1])).createConnection();
+      watching.setExceptionListener(error -> told.add(String.valueOf(error.getMessage())));
+      watching.start();
+      return;
+    }
+    if (words[0].equals("told")) {
+      Steps.await(told::size, 1);
+      System.out.println(told.peek());
       return;
     }
     for (Client client : clients) {
@@ -70,6 +85,7 @@ public final class Failover implements Steps.Step {
 
     Client(String url, String queue) throws JMSException {
       connection = (ActiveMQConnection) patient(new ActiveMQConnectionFactory(url)).createConnection();
+      connection.setExceptionListener(error -> faults.add("the application got an error: " + error));
       connection.start();
       Session consuming = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
       consuming.createConsumer(consuming.createQueue(queue)).setMessageListener(this::consume);
