@@ -322,7 +322,12 @@ fn start_pull(
     let committed = committed.filter(|_| commits).map(Position);
     // A consumer that is moved drops the messages that it has not finished.
     let lowered = (scope.shared.take_over.as_mut())
-        .and_then(|take_over| take_over.redirect(group.id, partition, offset, now))
+        .and_then(|take_over| {
+            let members = scope.shared.clients.consumer_group(group_name);
+            let is_broadcasting = members.is_some_and(|it| it.is_broadcasting());
+            let member = is_broadcasting.then_some(scope.caller.session);
+            take_over.redirect((group.id, member), partition, offset, now)
+        })
         .map(|end| committed.map_or(end, |committed| committed.min(end)));
     if let Some(cursor) = lowered.or(committed) {
         offset::set_cursor(group.id, partition, cursor, scope)?;
