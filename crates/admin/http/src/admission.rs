@@ -212,7 +212,7 @@ pub(super) fn admit(
         }
     };
     let proof = match user.identity.backend() {
-        Some(_) => node.sessions.outside_proof(&head),
+        Some(backend) => node.sessions.outside_proof(&head, backend),
         None => SessionProof::by_hash(password_hash),
     };
     // No operation needs the password.

@@ -66,6 +66,9 @@ pub(super) struct SessionProof {
     /// The header of a login with an outside backend.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     authorization: Option<String>,
+    /// The backend that has proved that header. No other one gets it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backend: Option<String>,
 }
 
 impl SessionProof {
@@ -73,6 +76,7 @@ impl SessionProof {
         SessionProof {
             password_hash,
             authorization: None,
+            backend: None,
         }
     }
 
@@ -81,6 +85,7 @@ impl SessionProof {
         SessionProof {
             password_hash: NO_HASH.into(),
             authorization: Some(authorization),
+            backend: None,
         }
     }
 }
@@ -101,6 +106,10 @@ impl ConsoleSession {
 impl SessionLogin {
     pub fn authorization(&self) -> Option<&str> {
         self.proof.authorization.as_deref()
+    }
+
+    pub fn backend(&self) -> Option<&str> {
+        self.proof.backend.as_deref()
     }
 
     pub fn token(&self) -> &str {
@@ -241,10 +250,13 @@ impl ConsoleSessions {
     }
 
     /// For a new session of the outside user whom this request has proved.
-    pub fn outside_proof(&self, head: &RequestHead) -> SessionProof {
+    pub fn outside_proof(&self, head: &RequestHead, backend: &str) -> SessionProof {
         let header = head.header(AUTHORIZATION.as_str()).map(str::to_owned);
         let header = header.or_else(|| self.find(head)?.proof.authorization);
-        SessionProof::by_header(header.unwrap_or_default())
+        SessionProof {
+            backend: Some(backend.to_owned()),
+            ..SessionProof::by_header(header.unwrap_or_default())
+        }
     }
 }
 

@@ -94,6 +94,18 @@ impl Chain {
         &self.steps
     }
 
+    /// Only the steps that give a user this [backend](User::backend).
+    pub fn proving_by(&self, backend: &str) -> Chain {
+        let all = self.steps.iter().copied().zip(self.leases.iter().cloned());
+        let own = all.filter(|(step, _)| proving_backend(*step) == backend);
+        let (steps, leases): (Vec<_>, Vec<_>) = own.unzip();
+        Chain {
+            steps: steps.into(),
+            leases: leases.into(),
+            ..self.clone()
+        }
+    }
+
     /// Whether any step needs [`ChainRequest::stored`].
     pub fn checks_stored_passwords(&self) -> bool {
         self.steps.iter().any(|step| !step.login.is_outside())
@@ -135,6 +147,9 @@ impl Chain {
         check_sizes(&request.attempt).map_err(ChainRefusal::because)?;
         let is_tried = |step: &ChainStep| !request.is_token || step.login == BackendKind::Oauth;
         let steps = Vec::from_iter(self.steps.iter().copied().filter(is_tried));
+        if self.steps.is_empty() {
+            return Err(ChainRefusal::because("its backend has left the chain"));
+        }
         if steps.is_empty() {
             return Err(ChainRefusal::because("no backend takes tokens"));
         }
@@ -314,10 +329,7 @@ impl Chain {
         }
         let giver = rights.unwrap_or(login);
         let outside = OutsideLogin {
-            backend: match step.login.is_outside() {
-                true => step.login.name().into(),
-                false => BackendKind::Internal.name().into(),
-            },
+            backend: proving_backend(step).into(),
             tags: tags.iter().map(|tag| tag.as_str().into()).collect(),
             rights: self.rights_source(giver, &tags, request),
             expires: expires.map(unix_ms),
@@ -433,6 +445,14 @@ impl ChainRefusal {
                 is_own
             }
         }
+    }
+}
+
+fn proving_backend(step: ChainStep) -> &'static str {
+    if step.login.is_outside() {
+        step.login.name()
+    } else {
+        BackendKind::Internal.name()
     }
 }
 

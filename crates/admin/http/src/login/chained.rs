@@ -120,6 +120,9 @@ impl Api {
             let mut checked = checked.lock().await;
             turn.chained = checked.current(Instant::now());
             if turn.chained.is_none() {
+                // An earlier backend would count the password against its own account of that name.
+                let own = session.backend().map(|backend| chain.proving_by(backend));
+                let chain = own.unwrap_or(chain);
                 let login = self.run_chain(&chain, Presented::of_header(header), &head.peer);
                 let login = login.await;
                 turn.chained = Some(checked.update(login, chain.grace, Instant::now()));

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use config::logins::BackendKind;
 use engine::clock::since_1970;
 use gateway::access::LoginLease;
 
@@ -72,7 +73,11 @@ impl SessionCheck {
                 let is_by_own = admitted
                     .is_some_and(|(_, step)| refusal.refused_by.iter().any(|it| step.has(*it)));
                 let is_unanswered = refusal.is_unavailable && !is_by_own;
-                (is_unanswered, refusal.is_guess && !is_unanswered)
+                // A backend that only gives the rights sees the password, too, and its refusal is no guess.
+                let takes_passwords = [BackendKind::Ldap, BackendKind::Http];
+                let is_wrong = refusal.is_guess
+                    || (refusal.refused_by.iter()).any(|it| takes_passwords.contains(it));
+                (is_unanswered, is_wrong && !is_unanswered)
             }
         };
         if is_unanswered {
@@ -104,7 +109,7 @@ fn has_expired(login: &ChainedLogin) -> bool {
 #[cfg(test)]
 mod tests {
     use broker::topology::{Topology, UserSpec};
-    use config::logins::{BackendKind, ChainStep};
+    use config::logins::ChainStep;
     use gateway::access::User;
     use logins::{ChainAdmission, ChainRefusal, LoginAttempt};
     use server::auth::access::chained;
@@ -158,9 +163,10 @@ mod tests {
             ..ChainRefusal::default()
         };
         assert_eq!(after_login(outage.clone()), (662, 63));
-        for base in [ChainRefusal::default(), outage] {
+        let refused = ChainRefusal::default;
+        for (base, is_guess) in [(refused(), true), (outage, true), (refused(), false)] {
             let refusal = ChainRefusal {
-                is_guess: true,
+                is_guess,
                 refused_by: vec![BackendKind::Ldap],
                 ..base
             };

@@ -4,7 +4,7 @@
 //! account for searches, and with that of a connected user if queries are made as the user. Either can be changed in
 //! the directory at any time. So all uses of one name and password share a [`BindGate`]:
 //!
-//! - One bind goes first, unless another has just succeeded.
+//! - One bind goes first, unless another has just succeeded. While it has no answer, one more follows.
 //! - After a refusal, a user's password is not sent again until a client logs in with it.
 //! - The password of a configured account is sent again after growing pauses.
 //!
@@ -41,6 +41,7 @@ struct GatesByName {
 pub(super) struct BindGate {
     password: Secret,
     first: Semaphore,
+    second: Semaphore,
     history: Mutex<BindHistory>,
 }
 
@@ -80,6 +81,7 @@ impl BindGates {
             let gate = Arc::new(BindGate {
                 password: password.clone(),
                 first: Semaphore::new(1),
+                second: Semaphore::new(1),
                 history: Mutex::default(),
             });
             gates.push(Arc::downgrade(&gate));
@@ -93,20 +95,24 @@ impl BindGates {
 
 impl BindGate {
     /// The permit must be held until the result is recorded. A server that hangs must not hold up the binds at other
-    /// servers, so the wait has a limit. The error is the refusal that still counts.
+    /// servers, so a second bind follows after `wait_max`. Not all do: a slow server counts each of them. The error is
+    /// the refusal that still counts.
     pub async fn enter(
         &self,
         retry: BindRetry,
         wait_max: Duration,
     ) -> Result<Option<SemaphorePermit<'_>>, String> {
-        if self.is_trusted() {
+        let begun = Instant::now();
+        if self.is_trusted(begun) {
             return Ok(None);
         }
-        let permit = timeout(wait_max, self.first.acquire()).await;
-        let permit = permit.ok().and_then(Result::ok);
+        let permit = match timeout(wait_max, self.first.acquire()).await {
+            Ok(permit) => permit,
+            Err(_) => self.second.acquire().await,
+        };
         match self.standing_refusal(retry) {
             Some(why) => Err(why),
-            None => Ok(permit.filter(|_| !self.is_trusted())),
+            None => Ok(permit.ok().filter(|_| !self.is_trusted(begun))),
         }
     }
 
@@ -127,9 +133,10 @@ impl BindGate {
         };
     }
 
-    fn is_trusted(&self) -> bool {
+    /// For a bind that has been due since `begun`.
+    fn is_trusted(&self, begun: Instant) -> bool {
         let accepted = self.history().accepted;
-        accepted.is_some_and(|at| at.elapsed() < TRUSTED_FOR)
+        accepted.is_some_and(|at| begun < at + TRUSTED_FOR)
     }
 
     fn standing_refusal(&self, retry: BindRetry) -> Option<String> {

@@ -113,3 +113,25 @@ async fn a_refused_account_for_searches_pauses_until_an_operator_checks() {
     );
     assert!(log_in(&backend, "ann", "a").await.is_ok());
 }
+
+#[tokio::test]
+async fn a_slow_directory_gets_an_old_password_twice_at_most() {
+    use std::time::Duration;
+
+    use config::logins::ldap::LdapDn;
+
+    use crate::ldap::connection::BindCredentials;
+    use crate::ldap::repeated_binds::{BindGates, BindRetry};
+
+    let password = crate::Secret::new(&b"old"[..]);
+    let credentials = BindCredentials::new(LdapDn::trusted("cn=s".to_owned()), &password).unwrap();
+    let gate = BindGates::default().guarded(credentials).gate.unwrap();
+    let enter = || gate.enter(BindRetry::Never, Duration::ZERO);
+    let in_flight = [enter().await.unwrap(), enter().await.unwrap()];
+    let mut third = std::pin::pin!(enter());
+    let early = tokio::time::timeout(Duration::from_millis(20), &mut third).await;
+    assert!(early.is_err());
+    gate.record(&Err("wrong".to_owned()));
+    drop(in_flight);
+    assert_eq!(third.await.err(), Some("wrong".to_owned()));
+}
