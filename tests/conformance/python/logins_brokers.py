@@ -105,6 +105,7 @@ def troika(s, files, **variables):
     """The first of the files is its configuration."""
     broker = ConfiguredBroker(s, files, ["amqp", "http", "stomp"])
     ports = dict(zip(OTHER_PORTS, free_ports(len(OTHER_PORTS)), strict=True))
+    broker.ports["activemq_api"] = ports["activemq_api"]
     ports |= {"amqp": broker.ports["amqp"], "management": broker.ports["http"], "stomp": broker.ports["stomp"]}
     variables |= {f"TROIKA__LISTENERS__{name.upper()}": str(port) for name, port in ports.items()}
     variables |= {name: value for name, value in os.environ.items() if name == "TROIKA__IO_THREADS"}

@@ -9,6 +9,7 @@ use broker::id::NamespaceId;
 use broker::record::Envelope;
 use broker::topology::{Action, Queue, Topology, TopologyScope};
 use declarations::resource::Resource;
+use gateway::access::BACKEND_SILENT;
 use gateway::guard::StoredRights;
 use server::mailbox::ControlHandle;
 
@@ -88,6 +89,20 @@ impl<'t> SearchRights<'t> {
         !self.hides(envelope.namespace)
             && (self.restricted(envelope.namespace))
                 .is_none_or(|rights| reads_destination(rights, envelope.address, envelope.key))
+    }
+}
+
+/// For the log and the audit log, which must not have a refusal where a backend has given no answer.
+pub(crate) fn unless_undecided<T>(
+    handle: &ControlHandle,
+    result: Result<T, ControlError>,
+) -> Result<T, ControlError> {
+    match handle.author() {
+        Some(author) if result.is_err() => {
+            let undecided = || ControlError::Unavailable(BACKEND_SILENT.to_owned());
+            author.user.unless_undecided(result, undecided)
+        }
+        Some(_) | None => result,
     }
 }
 

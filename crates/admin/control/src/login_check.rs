@@ -13,7 +13,7 @@ use config::trust::with_remedy;
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::object::JmsObject;
 use declarations::resource::Resource;
-use gateway::access::{RightsSource, User, UserKind};
+use gateway::access::{BACKEND_SILENT, RightsSource, User, UserKind};
 use gateway::guard::{AuthorizationEntry, StoredRights};
 use logins::{ChainAdmission, ChainRefusal, ChainRequest, LoginAttempt, Secret, Steps};
 use server::auth::access::chained;
@@ -52,6 +52,11 @@ pub(crate) fn check(
             if let Some((vhost, scope)) = vhost.zip(scope) {
                 let rights = StoredRights::of_user(scope, admission.user);
                 check.rights = ask(request, vhost, &rights, entries.as_ref());
+                if rights.lacks_answers() {
+                    let last = steps.take().pop().map(|(_, text)| text);
+                    let text = format!("{BACKEND_SILENT}: {}", last.unwrap_or_default());
+                    return Err(ControlError::Unavailable(text));
+                }
             }
         }
         Err(reason) => check.refused = Some(reason),

@@ -344,6 +344,7 @@ impl ControlState {
             ControlRequest::Change(change) => {
                 let begun = Instant::now();
                 let outcome = self.change(change);
+                let outcome = crate::author::unless_undecided(&self.handle, outcome);
                 operations::log(change, outcome.as_ref().map(|done| &done.json));
                 let messages = outcome.as_ref().map(|done| done.messages);
                 operations::record(&self.handle, change, messages, begun);

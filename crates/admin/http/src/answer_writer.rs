@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::forwarding::RequestOrigin;
+use super::login::ApiUser;
 use super::memory::{ANSWER_MEMORY, RequestMemory, StreamPlace};
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
@@ -31,6 +32,7 @@ const STREAM_TIME_MAX: Duration = Duration::from_secs(300);
 pub(super) type EarlyResponse = Cell<Option<oneshot::Sender<Response<Body>>>>;
 
 pub(super) struct AnswerWriter<'r, T> {
+    user: &'r ApiUser,
     memory: &'r RequestMemory,
     early: &'r EarlyResponse,
     origin: Option<&'r RequestOrigin>,
@@ -77,6 +79,7 @@ fn refusal(advice: &str, origin: Option<&RequestOrigin>) -> ApiError {
 impl<'r, T> AnswerWriter<'r, T> {
     pub fn new(request: &'r ApiRequest, head: ApiReply<T>) -> AnswerWriter<'r, T> {
         AnswerWriter {
+            user: &request.user,
             memory: &request.memory,
             early: &request.early,
             origin: request.head.origin.as_ref(),
@@ -110,6 +113,7 @@ impl<'r, T> AnswerWriter<'r, T> {
             return Err(failure);
         }
         if let Some(stream) = &self.stream {
+            self.user.unless_undecided(Ok(()))?;
             stream.send(Some(std::mem::take(&mut self.text).into()))?;
             stream.send(None)?;
         }

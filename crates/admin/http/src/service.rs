@@ -489,6 +489,7 @@ impl Api {
         let run = move || {
             let _slot = slot;
             let result = (operation.run.call)(&request);
+            let result = request.user.unless_undecided(result);
             request.early.set(None);
             match &result {
                 Ok(_) => request.warnings.add_unused(&request.head.query),

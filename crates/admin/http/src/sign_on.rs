@@ -83,8 +83,10 @@ fn bearer(tokens: &SignOnTokens) -> String {
 
 impl From<SignOnFailure> for ApiError {
     fn from(failure: SignOnFailure) -> ApiError {
-        let (SignOnFailure::Refused(reason) | SignOnFailure::Unavailable(reason)) = failure;
-        refused(reason)
+        match failure {
+            SignOnFailure::Refused(reason) => refused(reason),
+            SignOnFailure::Unavailable(reason) => ApiError::unavailable(reason),
+        }
     }
 }
 
@@ -162,7 +164,7 @@ impl Api {
         let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology)));
         let (topology, logins) = (topology.await.map_err(failed)??, &self.node.logins);
         let user = logins.authenticate(&turn, &headers, &topology, &peer);
-        let user = user.map_err(|_| wrong())?;
+        let user = user.map_err(|error| error.refusal().map_or(error, |_| wrong()))?;
         logins.admit(&user, &peer)?;
         Ok(Arc::clone(user.identity.id()))
     }

@@ -4,6 +4,7 @@ mod asker;
 mod grant_pattern;
 mod grants;
 mod lease;
+mod request_asker;
 mod user;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ pub use grant_pattern::GrantPattern;
 pub(crate) use grants::{CLIENT_ID_VARIABLE, VhostGrants};
 pub use grants::{GRANTS_MAX, Grant, Grants};
 pub use lease::LoginLease;
+pub use request_asker::DoubtfulResults;
 pub use user::{ADMINISTRATOR, ANONYMOUS, OutsideLogin, RightsSource, User, UserKind};
 
 /// Of an access token. Those of users in many groups have 8 KB and more.

@@ -196,6 +196,18 @@ fn the_first_step_that_admits_decides_and_later_ones_see_no_password() {
 }
 
 #[test]
+fn a_repeated_login_reaches_only_the_backend_that_has_proved_it() {
+    let (service, seen) = planted("ldap http", LoginsConfig::default());
+    let again = |backend| {
+        let chain = service.chain().unwrap().proving_by(backend);
+        shown(chain.log_in_and_wait(request("ann", "http")))
+    };
+    assert_eq!(again("http"), "http outside ann of-http");
+    assert_eq!(again("oauth"), "refused");
+    assert_eq!(*seen.lock().unwrap(), ["http"]);
+}
+
+#[test]
 fn stored_users_alone_need_no_chain() {
     let (service, _) = planted("internal", LoginsConfig::default());
     assert!(service.chain().is_none() && service.reports().is_empty());
@@ -604,6 +616,38 @@ fn only_a_status_that_blames_the_request_is_a_refusal() {
             assert_eq!(refusal.is_unavailable, expected == RightsAnswer::Failed);
         }
     }
+}
+
+#[test]
+fn a_request_asks_once_for_a_right_and_has_no_result_without_an_answer() {
+    static STATUS: AtomicU16 = AtomicU16::new(200);
+    let (service, seen) = with_service(60_000, |socket| {
+        let status = STATUS.load(Ordering::Relaxed);
+        send(socket, &format!("HTTP/1.1 {status} X\r\n\r\nallow"));
+    });
+    let user = run(&service, request("ann", "sesame")).unwrap().user;
+    let ask = |user: &gateway::access::User, vhost: &str| {
+        let RightsSource::Asked(asker) = user.rights() else {
+            panic!("the service is asked about each right");
+        };
+        let question = RightsQuestion {
+            vhost: vhost.into(),
+            client_id: None,
+            about: AskedRight::Vhost,
+        };
+        asker.ask_and_wait(&question).answer
+    };
+    let own = user.clone().for_request();
+    let answers = ["a"; 3].map(|it| ask(&own, it));
+    assert_eq!(answers, [RightsAnswer::Allow; 3]);
+    assert_eq!(own.unless_undecided(Ok(1), || "silent"), Ok(1));
+    STATUS.store(503, Ordering::Relaxed);
+    let answers = ["b", "c", "a"].map(|it| ask(&own, it));
+    assert_eq!(answers, [RightsAnswer::Failed; 3]);
+    assert_eq!(own.unless_undecided(Ok(1), || "silent"), Err("silent"));
+    assert_eq!(seen.lock().unwrap().len(), 3);
+    let next = user.for_request();
+    assert_eq!(next.unless_undecided(Ok(1), || "silent"), Ok(1));
 }
 
 #[test]

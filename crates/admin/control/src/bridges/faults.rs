@@ -26,6 +26,7 @@ const OF_DIALS: PhraseTable = &[
 
 const OF_OTHERS: PhraseTable = &[
     (PasswordMissing, "the password of"),
+    (TimedOut, "login backend|could not check the credentials"),
     (WrongProtocol, "does not speak|malformed|unexpected"),
     (
         LoginRefused,
@@ -139,6 +140,10 @@ mod tests {
                 "the peer has rejected a message: amqp:invalid-field",
             ),
             (TimedOut, "busy:5672 has sent no heartbeat for 20 s"),
+            (
+                TimedOut,
+                "ACCESS_REFUSED - Login was refused. Hint: a login backend does not answer",
+            ),
             (Closed, "the peer has closed the connection"),
             (Other, "the queue is no good"),
         ] {

@@ -99,7 +99,7 @@ pub(super) async fn answer(
     let slot = site.api.lookups.begin(&user.login, &memory).await;
     let xml = move || {
         let _slot = slot;
-        list.xml(&user)
+        (user.login.identity).unless_undecided(list.xml(&user), JmxFailure::undecided)
     };
     match spawn_blocking(xml).await {
         Ok(Ok(text)) => {

@@ -20,6 +20,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, Method, Response, StatusCode};
 use broker::limits_met::Limit;
+use gateway::access::BACKEND_SILENT;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap};
 use openwire::{Destination, Message};
 
@@ -118,9 +119,10 @@ pub(super) async fn answer(
         Method::GET | Method::DELETE => request.receive(&site).await,
         _ => return response(StatusCode::METHOD_NOT_ALLOWED, ""),
     };
-    let answer = done.unwrap_or_else(|ServletFailure(text)| {
-        response(StatusCode::INTERNAL_SERVER_ERROR, format!("{text}\n"))
-    });
+    let done = done.map_err(|ServletFailure(text)| (StatusCode::INTERNAL_SERVER_ERROR, text));
+    let undecided = || (StatusCode::SERVICE_UNAVAILABLE, BACKEND_SILENT.to_owned());
+    let done = (request.user.login.identity).unless_undecided(done, undecided);
+    let answer = done.unwrap_or_else(|(status, text)| response(status, text + "\n"));
     memory.charge_answer(answer).await
 }
 

@@ -85,12 +85,19 @@ pub(super) struct ApiUser {
 }
 
 impl ApiUser {
+    /// For one request.
     pub fn of(identity: User) -> ApiUser {
         ApiUser {
             name: identity.name().to_owned(),
             tags: identity.tags.iter().map(ToString::to_string).collect(),
-            identity,
+            identity: identity.for_request(),
         }
+    }
+
+    /// Each result of a request passes here. It becomes an error with the status 503 if it may lack an object, or be
+    /// a refusal, only because a backend has not answered.
+    pub fn unless_undecided<T>(&self, result: Result<T, ApiError>) -> Result<T, ApiError> {
+        (self.identity).unless_undecided(result, || ApiError::unavailable(BACKEND_SILENT))
     }
 
     /// What the user may do in a virtual host.
@@ -129,11 +136,10 @@ impl ApiUser {
         let may_enter = || {
             let namespace = vhost.and_then(|name| topology.namespace(name));
             let rights = namespace.map(|one| self.rights(topology.scope(one.id)));
-            match rights.filter(|it| !it.is_admitted()) {
+            self.unless_undecided(match rights.filter(|it| !it.is_admitted()) {
                 None => Ok(()),
-                Some(it) if it.lacks_answers() => Err(ApiError::unavailable(BACKEND_SILENT)),
                 Some(_) => Err(ApiError::not_found("Not Found")),
-            }
+            })
         };
         let require = |has_role: bool, refusal| match has_role {
             true => Ok(()),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use broker::topology::Action;
 
+use super::DoubtfulResults;
+
 /// Decides the rights of one login. It knows the user, its tags and its address.
 pub trait RightsAsker: Send + Sync {
     /// Must not block. `reply` may be called from any thread, also at once.
@@ -11,6 +13,11 @@ pub trait RightsAsker: Send + Sync {
 
     /// For threads that may block. It has a time limit.
     fn ask_and_wait(&self, question: &RightsQuestion) -> RightsDecision;
+
+    /// Only the asker of one [request](super::User::for_request) has results.
+    fn doubtful_results(&self) -> DoubtfulResults {
+        DoubtfulResults::Nothing
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

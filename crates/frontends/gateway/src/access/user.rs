@@ -150,6 +150,13 @@ impl User {
         self
     }
 
+    pub(super) fn with_rights(mut self, rights: RightsSource) -> User {
+        if let Some(login) = &mut self.login {
+            Arc::make_mut(login).rights = rights;
+        }
+        self
+    }
+
     pub fn lease(&self) -> Option<&LoginLease> {
         self.login.as_ref()?.lease.as_ref()
     }

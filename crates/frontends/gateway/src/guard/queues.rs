@@ -60,8 +60,10 @@ impl Rights {
             }
             RightsSource::Granted(_) => self.granted(cx, VhostGrants::limit_read_keys),
             RightsSource::Asked(_) => {
-                self.permits(Action::Read, Resource::Address(TOPICS), cx)
-                    && !self.permits_key(Action::Read, TOPICS, Pattern::MANY, cx)
+                // A missing answer must not count as a refusal here, because that would open the queue.
+                let may_read = self.permits(Action::Read, Resource::Address(TOPICS), cx);
+                may_read && !self.permits_key(Action::Read, TOPICS, Pattern::MANY, cx)
+                    || self.lacks_answers(cx)
             }
         }
     }

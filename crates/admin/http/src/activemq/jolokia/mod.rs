@@ -189,7 +189,10 @@ impl<'r> JolokiaAgent<'r> {
                 return failure.json().to_string();
             }
         };
-        match self.value(&request) {
+        // After a missing answer, no further request of an array is executed.
+        let user = self.user;
+        let decided = |value| (user.login.identity).unless_undecided(value, JmxFailure::undecided);
+        match decided(Ok(String::new())).and_then(|_| decided(self.value(&request))) {
             Ok(mut text) => {
                 let (request, seconds) = (request.json(), since_1970().as_secs());
                 let head =

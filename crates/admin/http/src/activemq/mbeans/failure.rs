@@ -2,6 +2,7 @@
 
 use broker::limits_met::Limit;
 use control::error::ControlError;
+use gateway::access::BACKEND_SILENT;
 use serde_json::{Value, json};
 use server::mailbox::LoopEnded;
 
@@ -52,6 +53,11 @@ impl JmxFailure {
 
     pub fn forbidden(text: impl Into<String>) -> JmxFailure {
         JmxFailure::new(403, "java.lang.Exception", text)
+    }
+
+    /// A login backend has not decided a right.
+    pub fn undecided() -> JmxFailure {
+        JmxFailure::new(503, "java.io.IOException", BACKEND_SILENT)
     }
 
     pub fn unsupported(text: impl Into<String>) -> JmxFailure {

@@ -297,8 +297,9 @@ impl<'r> MbeanServer<'r> {
         let handle = &user.node.control.handle;
         let topology = handle.ask(TakeTopology)?;
         let namespace = handle.ask(FindNamespace(Protocol::Openwire))?;
-        let may_enter = user.login.rights(topology.scope(namespace)).is_admitted();
-        let is_admitted = user.login.is_administrator() || user.login.is_management() && may_enter;
+        let may_enter = || user.login.rights(topology.scope(namespace)).is_admitted();
+        let is_admitted =
+            user.login.is_administrator() || user.login.is_management() && may_enter();
         if !is_admitted {
             let name = &user.login.name;
             let text = format!(
