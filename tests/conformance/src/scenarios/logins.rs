@@ -21,6 +21,14 @@ pub fn case() -> Case {
     }
 }
 
+/// The HTTP APIs while a backend fails, and whom the server and the commands trust when they dial.
+pub fn with_services() -> [Case; 2] {
+    ["logins_outage", "logins_authorities"].map(|program| Case {
+        setup: ServerSetup::Asked,
+        ..plain(ProgramLanguage::Python, program)
+    })
+}
+
 /// With a real directory: Troika's own settings, and those of RabbitMQ and ActiveMQ.
 pub fn with_directory() -> [Case; 2] {
     ["logins_directory", "logins_tables"].map(|program| Case {

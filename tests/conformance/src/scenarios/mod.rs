@@ -451,6 +451,7 @@ fn by_subject() -> Vec<Case> {
     }
     cases.push(logins::case());
     cases.extend(logins::with_directory());
+    cases.extend(logins::with_services());
     for file in [
         "amqp_vhosts",
         "amqp_tenants",
