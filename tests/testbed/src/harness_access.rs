@@ -45,12 +45,14 @@ pub const SIGNING_SECRET: &str = "signing secret";
 impl Access for &HarnessAccess {
     fn log_in(&self, session: SessionId, peer: &Peer, credentials: Credentials<'_>) -> Login {
         let result = self.authenticate(peer, credentials);
-        let result = result.map(|user| {
-            self.backend
-                .as_ref()
-                .map(|it| it.user(&user))
-                .unwrap_or(user)
-        });
+        let result = match &self.backend {
+            Some(backend) if backend.fails_logins => Err(Denied {
+                is_unavailable: true,
+                ..Denied::default()
+            }),
+            Some(backend) => result.map(|user| backend.user(&user)),
+            None => result,
+        };
         match &mut *self.held_logins.borrow_mut() {
             None => Login::Finished(result),
             Some(held) => {

@@ -19,6 +19,8 @@ pub struct HarnessBackend {
     pub proves_users: bool,
     /// When the grants of later logins expire.
     pub expires: Option<Millis>,
+    /// No login or renewal gets an answer.
+    pub fails_logins: bool,
     pub pace: BackendPace,
     pub decide: fn(&AskedRight) -> RightsDecision,
     /// All questions so far.
@@ -56,6 +58,7 @@ impl HarnessBackend {
             grants: None,
             proves_users: true,
             expires: None,
+            fails_logins: false,
             pace,
             decide: |right| match right {
                 AskedRight::Queue { name, .. }

@@ -1,8 +1,8 @@
 //! `connection.update-secret`. The connection keeps working with its old grants while the new token is checked.
 
-use amqp::Method;
+use amqp::{Method, ReplyCode};
 use declarations::rabbitmq::error::AmqpError;
-use gateway::access::{Denied, Login, User};
+use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 
 use crate::connection::{AmqpConnection, AmqpScope};
 
@@ -46,6 +46,9 @@ impl AmqpConnection {
         result: Result<User, Denied>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        if result.as_ref().is_err_and(|denied| denied.is_unavailable) {
+            return Err(AmqpError::new(ReplyCode::ConnectionForced, BACKEND_SILENT));
+        }
         let rights = self.client.rights_mut();
         match result.is_ok_and(|user| scope.cx.renew(self.session, rights, user)) {
             true => self.confirm_secret(scope),

@@ -4,7 +4,7 @@ use amqp::SaslMechanism;
 use broker::memory::MemoryShortage;
 use declarations::rabbitmq::parameter::cluster_name;
 use formats::language::StoredLanguage;
-use gateway::access::{Credentials, Denied, Login, User};
+use gateway::access::{BACKEND_SILENT, Credentials, Denied, Login, User};
 use gateway::frontend::{AdvertisedAddress, EntryRefusal};
 use gateway::guard::Rights;
 use gateway::sasl::{self, SaslResponse};
@@ -232,6 +232,10 @@ impl StreamConnection {
     ) {
         self.announce_login(result.as_ref().ok().map(User::name), scope);
         let code = match result {
+            Err(denied) if denied.is_unavailable => {
+                self.answer_sasl(correlation, StreamCode::INTERNAL_ERROR, scope);
+                return self.close(BACKEND_SILENT, scope);
+            }
             Err(Denied {
                 remedy: Some(_), ..
             }) => StreamCode::LOOPBACK_ONLY,

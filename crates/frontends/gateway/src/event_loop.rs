@@ -232,10 +232,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.check_memory();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
         while let Some((session, end)) = self.decisions.take_overdue(self.now) {
-            if end == WaitEnd::Close {
-                self.with_frontend(session, |it, cx| it.disconnect(session, UNDECIDED, cx));
-            }
-            self.try_again(session);
+            self.end_wait(session, end);
         }
         Ok(())
     }
@@ -404,8 +401,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         question: &RightsQuestion,
         decision: RightsDecision,
     ) {
-        if (self.decisions).answered(session, question, decision, self.now) {
-            self.try_again(session);
+        if let Some(end) = (self.decisions).answered(session, question, decision, self.now) {
+            self.end_wait(session, end);
         }
     }
 
@@ -420,10 +417,19 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     }
 
     /// A connection waits no longer for decisions. Its input follows in the next turn.
-    fn try_again(&mut self, session: SessionId) {
-        self.interrupt(session);
+    fn end_wait(&mut self, session: SessionId, end: WaitEnd) {
+        if end == WaitEnd::Close {
+            self.with_frontend(session, |it, cx| it.disconnect(session, UNDECIDED, cx));
+        }
+        // News holds no input, so it does not excuse the silence of a client.
+        let has_held_input = end != WaitEnd::TryNewsAgain;
+        if has_held_input {
+            self.interrupt(session);
+        }
         self.with_frontend(session, |frontend, cx| {
-            frontend.showed_life(session, cx);
+            if has_held_input {
+                frontend.showed_life(session, cx);
+            }
             frontend.rights_decided(session, cx);
         });
     }

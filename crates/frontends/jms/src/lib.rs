@@ -71,7 +71,9 @@ pub use limits::{
 pub use redelivery::{
     RedeliveryPlugin, RedeliveryPolicy, delayed_redeliveries, redelivery_counter,
 };
-pub use rehearsal::{rehearse_consumer, rehearse_send, rehearse_subscription, undecided};
+pub use rehearsal::{
+    rehearse_consumer, rehearse_send, rehearse_subscription, too_many_undecided, undecided,
+};
 pub use retained_messages::{
     RETAIN, add_retained_property, can_retain, is_marked, take_retain_change,
 };

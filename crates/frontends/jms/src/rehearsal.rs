@@ -31,6 +31,11 @@ pub fn rehearse_subscription(queue: &str, rehearsal: &Rehearsal<'_, '_>) {
     }
 }
 
+/// No further advisory or new queue can wait for a backend.
+pub fn too_many_undecided() -> OpenwireError {
+    OpenwireError::limit("the number of undecided rights", gateway::guard::NEWS_MAX)
+}
+
 /// A wildcard would miss queues, because a backend has not said whether the user may read them.
 pub fn undecided(queues: &str) -> OpenwireError {
     OpenwireError::jms(format!(

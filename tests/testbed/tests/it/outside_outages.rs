@@ -1,7 +1,8 @@
 //! An outside backend that fails or hangs under clients that have logged in. No answer is not a refusal.
 
+use amqp::Method;
 use broker::id::SessionId;
-use gateway::access::{AskedRight, RightsDecision};
+use gateway::access::{AskedRight, BACKEND_SILENT, Grants, RightsDecision};
 use gateway::guard::UNDECIDED;
 use mqtt::MqttConnect;
 use openwire::{ConnectionInfo, OpenwireCommand};
@@ -11,6 +12,7 @@ use testbed::harness::GatewayHarness;
 use testbed::harness_backend::{BackendPace, HarnessBackend, TTL_MS};
 use testbed::mqtt_client::{self, MqttPeer, clean};
 use testbed::openwire_client::{OpenwireTestClient, queue, topic};
+use testbed::stream_client::{self, StreamPeer};
 use testbed::transcript::harness;
 
 const GRACE_S: u64 = 300;
@@ -258,4 +260,109 @@ fn a_consumer_keeps_its_messages_during_an_outage() {
         let received = consumer.receive(world).concat();
         assert!(received.contains("Dispatch"), "{received}");
     }
+}
+
+/// A sender, and a client that watches new queues and consumes `*.a`. It has sent to the queue `own`.
+fn watcher(world: &mut GatewayHarness) -> [OpenwireTestClient; 2] {
+    world.permit_everything();
+    let sender = patient(world, "s");
+    world.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+    world.backend().decide = ALLOWS;
+    let mut client = patient(world, "c");
+    client.send(world, queue("own"), "");
+    client.consume(world, 1, queue("*.a"), 100);
+    client.consume(world, 2, topic("ActiveMQ.Advisory.Queue"), 100);
+    [sender, client]
+}
+
+#[test]
+fn advisories_and_new_queues_outlast_an_outage_and_hold_up_no_request() {
+    for pace in [BackendPace::Late, BackendPace::AtOnce, BackendPace::Never] {
+        let world = &mut harness();
+        let [mut sender, mut client] = watcher(world);
+        (world.backend().decide, world.backend().pace) = (FAILS, pace);
+        for number in 0..20 {
+            sender.send(world, queue(&format!("q{number}.a")), "");
+        }
+        client.send(world, queue("own"), "");
+        assert_eq!(world.queue_status("own").unwrap().ready, 2, "{pace:?}");
+        world.backend().asked.take();
+        for _ in 0..600 {
+            world.advance_time(1000);
+        }
+        assert_eq!(client.receive(world).concat(), "", "{pace:?}");
+        // A question that hangs is repeated each 30 s.
+        let repeats_max = if pace == BackendPace::Never { 140 } else { 35 };
+        let repeats = world.backend().asked.take().len();
+        assert!((1..=repeats_max).contains(&repeats), "{pace:?} {repeats}");
+
+        world.backend().pace = BackendPace::Late;
+        world.backend().decide = |right| match right {
+            AskedRight::Queue { name, .. } if &**name == "q7.a" => RightsDecision::deny(TTL_MS),
+            _ => RightsDecision::allow(TTL_MS),
+        };
+        world.advance_time(30_000);
+        let received = client.receive(world);
+        let dispatched = received.iter().filter(|it| it.starts_with("Dispatch"));
+        // A message and an advisory for each permitted queue.
+        assert_eq!(dispatched.count(), 2 * 19, "{pace:?} {received:?}");
+        assert_eq!(world.closing(client.session), None);
+    }
+}
+
+#[test]
+fn a_watcher_whose_login_has_lapsed_is_closed() {
+    let world = &mut harness();
+    let [mut sender, client] = watcher(world);
+    world.backend().decide = |_| RightsDecision::LAPSED;
+    sender.send(world, queue("q.a"), "");
+    world.advance_time(1);
+    assert!(world.closing(client.session).is_some());
+}
+
+#[test]
+fn a_login_without_an_answer_blames_no_password() {
+    let failing = || {
+        let mut backend = HarnessBackend::granting(Grants::everything());
+        backend.fails_logins = true;
+        Some(backend)
+    };
+    let world = &mut harness();
+    world.set_backend(failing());
+    let mut client = OpenwireTestClient::negotiate(world, "a", &OpenwireTestClient::plain());
+    let info = ConnectionInfo {
+        user_name: Some("guest".into()),
+        password: Some("guest".into()),
+        ..client.connection_info()
+    };
+    let answer = client.request(world, OpenwireCommand::ConnectionInfo(info));
+    let answer = answer.concat();
+    assert!(
+        answer.contains(BACKEND_SILENT) && !answer.contains("Security"),
+        "{answer}"
+    );
+
+    let world = &mut GatewayHarness::new(vec![stream_client::frontend(Default::default())]);
+    world.set_backend(failing());
+    let answer = StreamPeer::dial(world).say(world, "login guest guest");
+    assert!(answer.contains("sasl-authenticate 0x0f"), "{answer}");
+}
+
+#[test]
+fn a_new_token_without_an_answer_is_not_refused() {
+    let world = &mut harness();
+    let mut backend = HarnessBackend::granting(Grants::everything());
+    backend.expires = Some(world.now().plus(TTL_MS));
+    world.set_backend(Some(backend));
+    let mut client = AmqpTestClient::open(world);
+    world.backend().fails_logins = true;
+    let renewal = Method::ConnectionUpdateSecret {
+        new_secret: b"guest",
+        reason: "",
+    };
+    let answer = client.call(world, 0, &[renewal]).concat();
+    assert!(
+        answer.contains("connection.close 320") && answer.contains(BACKEND_SILENT),
+        "{answer}"
+    );
 }

@@ -243,14 +243,6 @@ fn a_wildcard_gets_the_permitted_queues_and_later_ones_or_an_error() {
         sender.send(world, queue(name), "");
     }
     assert_eq!(count(client.receive(world)), 2);
-    world.backend().decide = |_| RightsDecision::FAILED;
-    sender.send(world, queue("unknown.a"), "");
-    assert!(
-        client
-            .receive(world)
-            .concat()
-            .contains("could not be decided")
-    );
 }
 
 #[test]

@@ -32,8 +32,8 @@ pub(crate) struct JmsClient {
     /// The client has sent to a JMS destination.
     pub has_sent: bool,
     pub(super) recent: RecentAddress,
-    /// They wait for an outside backend, for a limited time.
-    pub(super) new_queues: Vec<super::queue_set::NewQueue>,
+    /// They wait for an outside backend.
+    pub(super) new_queues: std::collections::VecDeque<super::queue_set::NewQueue>,
     pub(super) waiting: WaitingSends,
     pub(super) transactions: LocalTransactions,
 }
@@ -59,7 +59,7 @@ impl JmsClient {
             has_no_local: false,
             has_sent: false,
             recent: RecentAddress::default(),
-            new_queues: Vec::new(),
+            new_queues: Default::default(),
             waiting: WaitingSends::default(),
             transactions: LocalTransactions::default(),
         }
@@ -86,6 +86,7 @@ impl JmsClient {
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
         self.transactions.state_bytes()
+            + self.new_queues.capacity() * size_of::<super::queue_set::NewQueue>()
     }
 }
 

@@ -13,7 +13,7 @@ use broker::topology::{Pattern, TopologyFact};
 use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::{DestinationName, pattern};
 use gateway::frontend::Context;
-use gateway::guard::SessionCommand;
+use gateway::guard::{NEWS_BATCH, NEWS_MAX, SessionCommand};
 use jms::{ConsumerSources, is_followed};
 use openwire::DestinationKind;
 
@@ -279,20 +279,23 @@ pub(super) type NewQueue = (LinkNumber, Rc<LinkQueues>, QueueId);
 impl crate::connection::Amqp10Connection {
     /// Gives the new queues to their links, unless an outside backend must first decide about them.
     pub fn follow_undecided(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
-        let client = &*scope.client;
-        if client.rights.must_wait(scope.cx, |rehearsal| {
-            rehearsal.mark_as_news();
-            for (.., queue) in &client.jms.new_queues {
-                rehearsal.needs_queue(gateway::access::Action::Read, *queue);
+        while !scope.client.jms.new_queues.is_empty() {
+            let client = &*scope.client;
+            if client.rights.news_must_wait(scope.cx, |rehearsal| {
+                for (.., queue) in client.jms.new_queues.iter().take(NEWS_BATCH) {
+                    rehearsal.needs_queue(gateway::access::Action::Read, *queue);
+                }
+            }) {
+                return;
             }
-        }) {
-            return;
-        }
-        for (link, queues, id) in std::mem::take(&mut scope.client.jms.new_queues) {
-            if let Some(queue) = scope.cx.topology.queue_by_id(id)
-                && let Err(error) = queues.follow(id, &queue.spec.name, scope)
-            {
-                self.fail_link(link, &error, scope);
+            let line = &mut scope.client.jms.new_queues;
+            let decided = Vec::from_iter(line.drain(..line.len().min(NEWS_BATCH)));
+            for (link, queues, id) in decided {
+                if let Some(queue) = scope.cx.topology.queue_by_id(id)
+                    && let Err(error) = queues.follow(id, &queue.spec.name, scope)
+                {
+                    self.fail_link(link, &error, scope);
+                }
             }
         }
     }
@@ -318,7 +321,11 @@ impl Amqp10Frontend {
             self.with(session, cx, |connection, scope| {
                 if scope.client.namespace == spec.namespace {
                     let line = &mut scope.client.jms.new_queues;
-                    line.push((link, queues, *id));
+                    if line.len() == NEWS_MAX {
+                        connection.fail_link(link, &jms::too_many_undecided().into(), scope);
+                        return;
+                    }
+                    line.push_back((link, queues, *id));
                     if line.len() == 1 {
                         connection.follow_undecided(scope);
                     }

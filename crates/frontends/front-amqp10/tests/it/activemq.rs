@@ -8,12 +8,14 @@ use amqp10::{
 use broker::topology::{Action, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec};
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
 use front_openwire::OpenwireFrontend;
+use gateway::access::RightsDecision;
 use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::policy::DestinationPolicy;
 use jms::{ActivemqSettings, RedeliveryPlugin, RedeliveryPolicy, SharedJms};
 use testbed::amqp10_client::{Amqp10Peer, counts, credit, message_with, receiver, sender};
 use testbed::harness::GatewayHarness;
+use testbed::harness_backend::{BackendPace, HarnessBackend};
 use testbed::openwire_client;
 
 pub const SENDER_ATTACHED: &str = "attach 0; flow 0 count=0 credit=1000";
@@ -584,6 +586,23 @@ fn the_authorization_of_activemq_applies() {
         );
     }
     assert_eq!(counts(node, "own.w"), (1, 0));
+}
+
+#[test]
+fn a_wildcard_gets_a_queue_that_was_created_during_an_outage_of_its_backend() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut producer = client(node, "p");
+    node.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+    let mut peer = client(node, "c");
+    assert_eq!(peer.attach(node, receiver(1, "w.*")), "attach 1");
+    peer.flow(node, credit(1, 0, 5));
+    let usual = std::mem::replace(&mut node.backend().decide, |_| RightsDecision::FAILED);
+    send(&mut producer, node, "w.new", "n");
+    node.advance_time(2_000);
+    assert_eq!(peer.read(node), "");
+    node.backend().decide = usual;
+    node.advance_time(4_000);
+    assert_eq!(peer.read(node), "transfer 1 n");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use amqp10::{Attach, Map, Message, Properties, Transfer, Value, descriptor, writ
 use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
 use testbed::amqp10_client::{Amqp10Peer, credit, node, receiver, sender};
 use testbed::harness::GatewayHarness;
+use testbed::harness_backend::HarnessBackend;
 
 const REQUESTS: u32 = 8;
 const RESPONSES: u32 = 9;
@@ -389,6 +390,18 @@ fn a_new_token_ends_the_links_that_have_lost_their_right() {
         peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"t")),
         "transfer 9  settled; detach 0 amqp:unauthorized-access"
     );
+}
+
+#[test]
+fn a_new_token_without_an_answer_is_not_refused() {
+    let node = &mut node();
+    let mut backend = HarnessBackend::granting(gateway::access::Grants::everything());
+    backend.expires = Some(node.now().plus(60_000));
+    node.set_backend(Some(backend));
+    let mut peer = manager(node);
+    node.backend().fails_logins = true;
+    let answer = peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"guest"));
+    assert!(answer.contains("amqp:connection:forced"), "{answer}");
 }
 
 #[test]

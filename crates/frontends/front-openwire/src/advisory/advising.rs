@@ -9,6 +9,7 @@ use broker::id::SessionId;
 use broker::limits_met::Limit;
 use declarations::activemq::destination::DestinationName;
 use gateway::frontend::CloseMode;
+use gateway::guard::UNDECIDED;
 use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION};
 use openwire::{
     ConsumerInfo, Destination, DestinationInfo, MessageDispatch, OpenwireCommand, ProducerInfo,
@@ -63,11 +64,15 @@ impl OpenwireConsumers {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         if scope.client.rights().is_asked() && advisory.advisory.place().is_some() {
-            self.decide_first(
-                key,
-                UndecidedNews::Advisory(advisory.clone(), audience),
-                scope,
-            );
+            let news = UndecidedNews::Advisory(advisory.clone(), audience);
+            if let Err(failure) = self.decide_first(key, news, scope) {
+                // A watcher that connects again is told what exists.
+                self.undecided = None;
+                (scope.cx).count_error(scope.session, failure.limit.as_deref());
+                let reason = format!("{UNDECIDED}, and {}", failure.message);
+                scope.explain_close(&reason);
+                scope.end_connection(&reason, CloseMode::AfterFlush);
+            }
         } else {
             self.send_decided_advisory(key, advisory, audience, scope);
         }

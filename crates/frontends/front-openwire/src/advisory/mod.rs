@@ -16,6 +16,7 @@ use openwire::{
 };
 
 use crate::connection::client::OpenwireClientInfo;
+use crate::connection::memory::consumer_bytes;
 use crate::settings::OpenwireSettings;
 use crate::wire::codec::encoded_map;
 
@@ -106,6 +107,17 @@ impl OpenwireAdvisory {
     pub fn is_about_new_consumer(&self) -> bool {
         let command = self.command.as_deref();
         matches!(command, Some(OpenwireCommand::ConsumerInfo(_)))
+    }
+
+    /// About the memory that it refers to.
+    pub fn size(&self) -> usize {
+        let command_bytes = match self.command.as_deref() {
+            Some(command @ OpenwireCommand::ConsumerInfo(info)) => {
+                size_of_val(command) + consumer_bytes(info)
+            }
+            command => command.map_or(0, size_of_val),
+        };
+        self.advisory.size() + command_bytes
     }
 
     /// For the destinations that it names.

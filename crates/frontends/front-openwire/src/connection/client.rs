@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::id::SessionId;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
-use gateway::access::{Credentials, Denied, Login, User};
+use gateway::access::{BACKEND_SILENT, Credentials, Denied, Login, User};
 use gateway::frontend::{Context, Peer, TlsIdentity};
 use gateway::guard::Rights;
 use gateway::sender::MessageSender;
@@ -98,6 +98,9 @@ impl OpenwireClientInfo {
             }
         };
         result.map(Some).map_err(|denied| {
+            if denied.is_unavailable {
+                return OpenwireError::jms(format!("The login is not decided: {BACKEND_SILENT}"));
+            }
             // An unauthenticated peer can send a name of any length; the error quotes only its
             // beginning.
             let name: String = name.chars().take(NAME_SHOWN_MAX).collect();

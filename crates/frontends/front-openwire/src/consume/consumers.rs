@@ -29,7 +29,7 @@ pub(crate) struct OpenwireConsumers {
     /// Set while a retroactive consumer is opened.
     pub retained: Option<Box<RetainedRecovery>>,
     /// Set while some wait. Most connections never need it.
-    pub(super) undecided: Option<Box<super::undecided::UndecidedLine>>,
+    pub undecided: Option<Box<super::undecided::UndecidedLine>>,
 }
 
 impl OpenwireConsumers {

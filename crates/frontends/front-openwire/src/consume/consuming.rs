@@ -13,7 +13,7 @@ use super::attachments::{AttachmentSource, QueueAttachment};
 use super::consumer::OpenwireConsumer;
 use super::consumers::OpenwireConsumers;
 use super::requeue::{LastDelivered, requeue};
-use super::undecided::{UNDECIDED_MAX, UndecidedNews};
+use super::undecided::UndecidedNews;
 use crate::advisory::messages::ConsumedOrder;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
@@ -87,10 +87,9 @@ impl OpenwireConsumers {
         if !scope.client.rights().is_asked() {
             self.follow_decided(key, queue, name, scope);
         } else if self.get(key).is_some_and(|it| it.attachments.follows(name))
-            && !self.decide_first(key, UndecidedNews::Queue(queue), scope)
+            && let Err(failure) = self.decide_first(key, UndecidedNews::Queue(queue), scope)
         {
-            let what = "the number of undecided rights";
-            self.report_missed(key, name, OpenwireError::limit(what, UNDECIDED_MAX), scope);
+            self.report_missed(key, name, failure, scope);
         }
     }
 

@@ -3,8 +3,10 @@
 use std::collections::VecDeque;
 
 use broker::id::QueueId;
+use broker::memory::{MemoryCharge, MemoryKind};
+use declarations::activemq::error::OpenwireError;
 use gateway::access::Action;
-use gateway::guard::Rehearsal;
+use gateway::guard::{NEWS_BATCH, NEWS_MAX, Rehearsal};
 use jms::ConsumerKey;
 
 use super::consumers::OpenwireConsumers;
@@ -12,20 +14,23 @@ use crate::advisory::OpenwireAdvisory;
 use crate::advisory::advising::AdvisoryAudience;
 use crate::wire::scope::OpenwireScope;
 
-/// With more, a connection misses advisories, as one does that reads too slowly, and is told of missed queues.
-pub(crate) const UNDECIDED_MAX: usize = 8_192;
-/// So many are asked about together.
-const BATCH: usize = 16;
-
 pub(crate) enum UndecidedNews {
     Advisory(OpenwireAdvisory, AdvisoryAudience),
     Queue(QueueId),
 }
 
 /// In the order of their arrival.
-pub(super) type UndecidedLine = VecDeque<(ConsumerKey, UndecidedNews)>;
+pub(crate) type UndecidedLine = VecDeque<(ConsumerKey, UndecidedNews, Option<MemoryCharge>)>;
 
 impl UndecidedNews {
+    fn bytes(&self) -> usize {
+        let advisory_bytes = match self {
+            UndecidedNews::Advisory(advisory, _) => advisory.size(),
+            UndecidedNews::Queue(_) => 0,
+        };
+        2 * size_of::<UndecidedNews>() + advisory_bytes
+    }
+
     fn rehearse(&self, rehearsal: &Rehearsal<'_, '_>) {
         match self {
             UndecidedNews::Advisory(advisory, _) => advisory.rehearse(rehearsal),
@@ -35,36 +40,43 @@ impl UndecidedNews {
 }
 
 impl OpenwireConsumers {
-    /// Passes news to a consumer whose rights are asked, as soon as they are known. `false`: too many wait.
+    /// Passes news to a consumer whose rights are asked, as soon as they are known.
+    ///
+    /// # Errors
+    /// Too many wait. The client must be told.
     pub fn decide_first(
         &mut self,
         key: ConsumerKey,
         news: UndecidedNews,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> bool {
-        let line = self.undecided.get_or_insert_default();
-        if line.len() == UNDECIDED_MAX {
-            return false;
+    ) -> Result<(), OpenwireError> {
+        let (line, bytes) = (self.undecided.get_or_insert_default(), news.bytes());
+        if line.len() == NEWS_MAX {
+            return Err(jms::too_many_undecided());
         }
-        line.push_back((key, news));
+        if !line.is_empty() {
+            scope.cx.admit_memory(scope.session, bytes)?;
+        }
+        let holder = scope.cx.memory_holder(scope.session);
+        let charge = holder.map(|it| it.charge(MemoryKind::Connections, bytes as u64));
+        line.push_back((key, news, charge));
         if line.len() == 1 {
             self.continue_undecided(scope);
         }
-        true
+        Ok(())
     }
 
     pub fn continue_undecided(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         while let Some(line) = &mut self.undecided {
             let checks = |rehearsal: &Rehearsal<'_, '_>| {
-                rehearsal.mark_as_news();
-                (line.iter().take(BATCH)).for_each(|(_, news)| news.rehearse(rehearsal));
+                (line.iter().take(NEWS_BATCH)).for_each(|(_, news, _)| news.rehearse(rehearsal));
             };
-            if scope.client.rights().must_wait(scope.cx, checks) {
+            if scope.client.rights().news_must_wait(scope.cx, checks) {
                 return;
             }
-            let decided = Vec::from_iter(line.drain(..line.len().min(BATCH)));
+            let decided = Vec::from_iter(line.drain(..line.len().min(NEWS_BATCH)));
             self.undecided.take_if(|line| line.is_empty());
-            for (key, news) in decided {
+            for (key, news, _) in decided {
                 match news {
                     UndecidedNews::Advisory(advisory, audience) => {
                         self.send_decided_advisory(key, &advisory, audience, scope);

@@ -5,6 +5,8 @@
 //!   backend gives no answer, the last decision holds for its [grace](RightsDecision::grace_ms).
 //! - What is not known is never permitted. No answer is not a refusal either: the request waits, the question is
 //!   repeated after growing pauses, and at last the connection is closed.
+//! - News, such as an advisory, waits for as long as the backend fails. It holds no input and closes no connection,
+//!   unless the login has [lapsed](crate::access::RightsAnswer::Lapsed).
 //! - A connection has at most [`OPEN_MAX`] open questions, a request at most [`QUESTIONS_MAX`], and it waits at most
 //!   [`WAIT_MS_MAX`].
 
@@ -16,7 +18,8 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use broker::map::IdMap;
 
 use super::known_decision::{DecisionTable, KnownDecision};
-use crate::access::{Access, Action, AskedRight, RightsAsker, RightsDecision, RightsQuestion};
+use super::wanted_right::WantedRight;
+use crate::access::{Access, RightsAsker, RightsDecision, RightsQuestion};
 
 /// Why a connection is closed whose request has waited in vain.
 pub const UNDECIDED: &str = "the login backend has not answered a question about a permission";
@@ -34,15 +37,6 @@ const RENEWAL_WAIT_MS_MAX: u64 = 5_000;
 /// How long a backend counts as failing after a question without an answer.
 const FAILING_MS: u64 = 60_000;
 
-/// A right without the copies of an [`AskedRight`].
-#[derive(Clone, Copy)]
-pub(super) enum WantedRight<'a> {
-    Vhost,
-    Queue(Action, &'a str),
-    Exchange(Action, &'a str),
-    Topic(Action, &'a str, &'a str),
-}
-
 /// The decisions for all connections whose rights are [asked](crate::access::RightsSource::Asked).
 #[derive(Default)]
 pub struct Decisions(RefCell<DecisionsState>);
@@ -52,6 +46,8 @@ struct DecisionsState {
     sessions: IdMap<SessionId, Box<SessionDecisions>>,
     /// The connections whose input waits, by [`RequestWait::due`].
     deadlines: BTreeSet<(Millis, SessionId)>,
+    /// The same for those whose news waits.
+    news_deadlines: BTreeSet<(Millis, SessionId)>,
     /// For looking a right up without an allocation.
     key: Vec<u8>,
     /// The last right that was refused only because no rehearsal had asked for it.
@@ -79,6 +75,8 @@ struct SessionDecisions {
     /// The connection is being closed, so nothing waits any more.
     is_abandoned: bool,
     wait: Option<RequestWait>,
+    /// It takes the place of `wait` while news is rehearsed.
+    news: Option<RequestWait>,
 }
 
 /// A question without an answer.
@@ -100,14 +98,15 @@ struct RehearsalState {
     is_pausing: bool,
 }
 
+#[derive(Clone, Copy)]
 struct RequestWait {
     since: Millis,
     end: Millis,
     /// When it is tried again if the answers have not come. No later than `end`.
     due: Millis,
     questions: usize,
-    /// The client has made the request, so the connection is closed at `end`.
-    is_of_client: bool,
+    /// News needs a right that the backend will never decide for this login.
+    has_lapsed: bool,
     /// When the request was let try again. `None` while the input of the connection is held.
     released: Option<Millis>,
 }
@@ -116,6 +115,8 @@ struct RequestWait {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WaitEnd {
     TryAgain,
+    /// Only news has waited.
+    TryNewsAgain,
     /// With the reason [`UNDECIDED`].
     Close,
 }
@@ -163,6 +164,7 @@ impl Decisions {
             failing_until: Millis(0),
             is_abandoned: false,
             wait: None,
+            news: None,
         };
         self.0.borrow_mut().sessions.insert(session, Box::new(own));
     }
@@ -170,9 +172,14 @@ impl Decisions {
     pub(crate) fn forget(&self, session: SessionId) {
         let state = &mut *self.0.borrow_mut();
         if !state.sessions.is_empty()
-            && let Some(wait) = state.sessions.remove(&session).and_then(|own| own.wait)
+            && let Some(own) = state.sessions.remove(&session)
         {
-            state.deadlines.remove(&(wait.due, session));
+            if let Some(wait) = own.wait {
+                state.deadlines.remove(&(wait.due, session));
+            }
+            if let Some(news) = own.news {
+                state.news_deadlines.remove(&(news.due, session));
+            }
         }
     }
 
@@ -189,19 +196,32 @@ impl Decisions {
     }
 
     pub(crate) fn deadline(&self) -> Option<Millis> {
-        self.0.borrow().deadlines.first().map(|(at, _)| *at)
+        let state = self.0.borrow();
+        let firsts = [state.deadlines.first(), state.news_deadlines.first()];
+        firsts.into_iter().flatten().map(|(at, _)| *at).min()
     }
 
     /// A connection whose wait is due. Its input is held no longer.
     pub(crate) fn take_overdue(&self, now: Millis) -> Option<(SessionId, WaitEnd)> {
         let state = &mut *self.0.borrow_mut();
-        state.deadlines.first().filter(|(at, _)| *at <= now)?;
+        let is_due = |(at, _): &(Millis, SessionId)| *at <= now;
+        if !state.deadlines.first().is_some_and(is_due) {
+            state.news_deadlines.first().filter(|it| is_due(it))?;
+            let (_, session) = state.news_deadlines.pop_first()?;
+            if let Some(own) = state.sessions.get_mut(&session)
+                && own.news.is_some_and(|news| news.has_lapsed)
+            {
+                own.is_abandoned = true;
+                return Some((session, WaitEnd::Close));
+            }
+            return Some((session, WaitEnd::TryNewsAgain));
+        }
         let (_, session) = state.deadlines.pop_first()?;
         if let Some(own) = state.sessions.get_mut(&session)
             && let Some(wait) = &mut own.wait
         {
             wait.released = Some(now);
-            if wait.is_of_client && wait.end <= wait.due {
+            if wait.end <= wait.due {
                 own.is_abandoned = true;
                 return Some((session, WaitEnd::Close));
             }
@@ -209,33 +229,31 @@ impl Decisions {
         Some((session, WaitEnd::TryAgain))
     }
 
-    /// Takes an answer. Returns whether the connection can try its request again.
+    /// Takes an answer. Returns what the connection can try again, if anything.
     pub(crate) fn answered(
         &self,
         session: SessionId,
         question: &RightsQuestion,
         decision: RightsDecision,
         now: Millis,
-    ) -> bool {
+    ) -> Option<WaitEnd> {
         let state = &mut *self.0.borrow_mut();
-        let Some(own) = state.sessions.get_mut(&session) else {
-            return false;
-        };
+        let own = state.sessions.get_mut(&session)?;
         let right = WantedRight::of(&question.about);
         right.write_key(&mut state.key);
-        let Some(place) = own.open.iter().position(|it| *it.key == *state.key) else {
-            return false;
-        };
+        let place = own.open.iter().position(|it| *it.key == *state.key)?;
         if !own.open.swap_remove(place).is_void {
             own.record(right, &state.key, decision, now);
         }
-        let wait = own.wait.as_mut().filter(|wait| wait.released.is_none());
-        let Some(wait) = wait.filter(|_| own.open.is_empty()) else {
-            return false;
+        if !own.open.is_empty() {
+            return None;
+        }
+        let Some(wait) = own.wait.as_mut().filter(|wait| wait.released.is_none()) else {
+            return own.news.map(|_| WaitEnd::TryNewsAgain);
         };
         wait.released = Some(now);
         state.deadlines.remove(&(wait.due, session));
-        true
+        Some(WaitEnd::TryAgain)
     }
 
     /// Runs the checks of a request, and asks for what they lack. Returns whether the request must wait.
@@ -264,18 +282,42 @@ impl Decisions {
         state.deadlines.remove(&(wait.due, session));
         let earlier = wait.released.take().map_or(wait.due, |_| wait.end);
         wait.due = due.min(earlier).min(wait.end);
-        wait.is_of_client |= !rehearsal.is_for_news;
         state.deadlines.insert((wait.due, session));
         true
     }
 
-    /// In the rest of the rehearsal, a question that fails is not repeated, and counts as refused.
-    pub(super) fn mark_as_news(&self, session: SessionId) {
-        self.with(session, |own| {
-            if let Some(rehearsal) = &mut own.rehearsal {
-                rehearsal.is_for_news = true;
+    /// The same for news. Its wait begins anew when that of a request would end.
+    pub(super) fn rehearse_news(
+        &self,
+        session: SessionId,
+        now: Millis,
+        checks: impl FnOnce(),
+    ) -> bool {
+        let request = self.with(session, |own| {
+            let news = own.news.filter(|news| now < news.end);
+            if own.wait.is_none() && news.is_none() {
+                own.tables.iter_mut().for_each(DecisionTable::evict);
             }
+            let rehearsal = RehearsalState {
+                is_for_news: true,
+                ..RehearsalState::default()
+            };
+            (own.rehearsal, own.lacks_answers) = (Some(rehearsal), false);
+            std::mem::replace(&mut own.wait, news)
         });
+        checks();
+        let state = &mut *self.0.borrow_mut();
+        let Some(own) = state.sessions.get_mut(&session) else {
+            return false;
+        };
+        let wait = std::mem::replace(&mut own.wait, request.flatten());
+        let due = own.rehearsal.take().and_then(|it| it.due);
+        let news = wait.zip(due).map(|(wait, due)| RequestWait { due, ..wait });
+        if let Some(earlier) = std::mem::replace(&mut own.news, news) {
+            state.news_deadlines.remove(&(earlier.due, session));
+        }
+        (state.news_deadlines).extend(news.map(|news| (news.due, session)));
+        news.is_some()
     }
 
     /// The decisions that the rest of the rehearsal finds are kept as long as the connection.
@@ -363,7 +405,7 @@ impl SessionDecisions {
             *unrehearsed = Some(right.question(&self.vhost, None));
         }
         let must_wait = self.rehearsal.is_some() && !self.still_holds(&last, now);
-        if must_wait && self.gives_up(&last, now) {
+        if must_wait && self.gives_up() {
             if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
                 known.withdraw();
             }
@@ -409,12 +451,8 @@ impl SessionDecisions {
     }
 
     /// Whether a rehearsal takes a right without an answer as refused.
-    fn gives_up(&self, last: &KnownDecision, now: Millis) -> bool {
-        let wait = self.wait.as_ref();
-        let has_failed = now < last.renewed || wait.is_some_and(|it| it.end <= now);
-        self.is_abandoned
-            || wait.is_some_and(|it| it.questions >= QUESTIONS_MAX)
-            || has_failed && self.rehearsal.is_some_and(|it| it.is_for_news)
+    fn gives_up(&self) -> bool {
+        self.is_abandoned || self.wait.is_some_and(|it| it.questions >= QUESTIONS_MAX)
     }
 
     /// Notes when the request that lacks this decision is tried again.
@@ -422,8 +460,18 @@ impl SessionDecisions {
         let (Some(wait), Some(rehearsal)) = (&mut self.wait, &mut self.rehearsal) else {
             return;
         };
-        let due = if now < last.renewed {
-            rehearsal.is_pausing = true;
+        // News can wait for a whole outage, so it repeats only one question.
+        rehearsal.is_pausing |= now < last.renewed || rehearsal.is_for_news && last.has_failed();
+        let due = if now < last.renewed && rehearsal.is_for_news {
+            wait.has_lapsed |= last.has_lapsed;
+            if last.has_lapsed {
+                now
+            } else if last.is_hopeless() {
+                now.plus(WAIT_MS_MAX)
+            } else {
+                last.renewed
+            }
+        } else if now < last.renewed {
             if last.is_hopeless() {
                 wait.end = wait.end.min(now);
             }
@@ -487,67 +535,8 @@ impl RequestWait {
             end,
             due: end,
             questions: 0,
-            is_of_client: false,
+            has_lapsed: false,
             released: Some(since),
         }
-    }
-}
-
-impl<'a> WantedRight<'a> {
-    fn of(asked: &'a AskedRight) -> WantedRight<'a> {
-        match asked {
-            AskedRight::Vhost => WantedRight::Vhost,
-            AskedRight::Queue { name, action } => WantedRight::Queue(*action, name),
-            AskedRight::Exchange { name, action } => WantedRight::Exchange(*action, name),
-            AskedRight::Topic {
-                exchange,
-                key,
-                action,
-            } => WantedRight::Topic(*action, exchange, key),
-        }
-    }
-
-    pub fn question(self, vhost: &Arc<str>, client_id: Option<Arc<str>>) -> RightsQuestion {
-        let about = match self {
-            WantedRight::Vhost => AskedRight::Vhost,
-            WantedRight::Queue(action, name) => AskedRight::Queue {
-                name: name.into(),
-                action,
-            },
-            WantedRight::Exchange(action, name) => AskedRight::Exchange {
-                name: name.into(),
-                action,
-            },
-            WantedRight::Topic(action, exchange, key) => AskedRight::Topic {
-                exchange: exchange.into(),
-                key: key.into(),
-                action,
-            },
-        };
-        RightsQuestion {
-            vhost: Arc::clone(vhost),
-            client_id,
-            about,
-        }
-    }
-
-    fn table(self) -> usize {
-        usize::from(matches!(self, WantedRight::Topic(..)))
-    }
-
-    fn write_key(self, out: &mut Vec<u8>) {
-        /// No text has this byte.
-        const SEPARATOR: u8 = 0xff;
-        let (kind, action, name, key) = match self {
-            WantedRight::Vhost => (0, Action::Read, "", ""),
-            WantedRight::Queue(action, name) => (1, action, name, ""),
-            WantedRight::Exchange(action, name) => (2, action, name, ""),
-            WantedRight::Topic(action, exchange, key) => (3, action, exchange, key),
-        };
-        out.clear();
-        out.extend([kind, action as u8]);
-        out.extend_from_slice(name.as_bytes());
-        out.push(SEPARATOR);
-        out.extend_from_slice(key.as_bytes());
     }
 }

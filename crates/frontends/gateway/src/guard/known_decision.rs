@@ -39,6 +39,8 @@ pub(super) struct KnownDecision {
     pub is_permitted: bool,
     /// The questions that have failed since the last answer.
     failures: u8,
+    /// The last question has had the result [`RightsAnswer::Lapsed`].
+    pub has_lapsed: bool,
     /// When the last answer has arrived.
     pub decided: Option<Millis>,
     /// The backend is not asked again before this time.
@@ -56,7 +58,8 @@ impl KnownDecision {
             RightsAnswer::Failed => self.failures.saturating_add(1),
             RightsAnswer::Lapsed => FAILURES_MAX,
         };
-        if self.failures > 0 {
+        self.has_lapsed = decision.answer == RightsAnswer::Lapsed;
+        if self.has_failed() {
             self.renewed = now.plus(self.pause_ms(now));
             return;
         }
@@ -79,6 +82,10 @@ impl KnownDecision {
             AWAITED_PAUSE_MS_MAX
         };
         longest.min(PAUSE_MS_MIN << (self.failures.min(FAILURES_MAX) - 1))
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.failures > 0
     }
 
     /// Whether another question is unlikely to get an answer soon.

@@ -46,6 +46,7 @@ mod sends;
 mod stored;
 mod streams;
 mod visibility;
+mod wanted_right;
 
 pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
 pub use changes::ChangePermit;
@@ -58,7 +59,7 @@ pub use jobs::job_guard;
 pub use links::LinkRights;
 pub use mqtt::{MqttIdentity, MqttSessionUse};
 pub use queues::ConsumerPermit;
-pub use rehearsal::Rehearsal;
+pub use rehearsal::{NEWS_BATCH, NEWS_MAX, Rehearsal};
 pub use rights::{ConnectorLists, Rights};
 pub use sends::SendPermit;
 pub use stored::StoredRights;

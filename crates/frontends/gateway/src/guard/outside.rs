@@ -10,8 +10,9 @@ use broker::topology::{Pattern, Router, TopologyScope};
 use declarations::resource::Resource;
 
 use super::Rights;
-use super::decisions::{Asking, WantedRight};
+use super::decisions::Asking;
 use super::rights::ACTIONS;
+use super::wanted_right::WantedRight;
 use crate::access::{Action, RightsAsker, RightsSource, User, VhostGrants};
 use crate::frontend::Context;
 

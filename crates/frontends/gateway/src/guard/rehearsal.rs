@@ -17,9 +17,15 @@ use declarations::rabbitmq::names::generated;
 use declarations::resource::Resource;
 
 use super::Rights;
-use super::decisions::{Asking, WantedRight};
+use super::decisions::Asking;
+use super::wanted_right::WantedRight;
 use crate::access::{Action, RightsSource, User};
 use crate::frontend::Context;
+
+/// The advisories and new queues that wait at one connection for [`Rights::news_must_wait`].
+pub const NEWS_MAX: usize = 65_536;
+/// So many of them are rehearsed together. That leaves some of the connection's open questions to its requests.
+pub const NEWS_BATCH: usize = 12;
 
 /// The checks of a request that is not carried out yet. Any check of [`Rehearsal::rights`] counts. The methods return
 /// whether the right is known to be permitted, so that checks which follow only then need not be asked.
@@ -44,8 +50,23 @@ impl Rights {
             })
     }
 
-    /// Whether the last rehearsal has ended without some answers: they were too many, or the backend has failed for
-    /// [news](Rehearsal::mark_as_news). A request that would leave out what is refused, without a word, must fail then.
+    /// The same for news that the server passes on, such as an advisory. The client has not asked for it, so its
+    /// requests go on meanwhile. The front end must call this again at each `rights_decided`.
+    #[inline]
+    #[must_use]
+    pub fn news_must_wait<'c>(
+        &self,
+        cx: &Context<'c>,
+        checks: impl FnOnce(&Rehearsal<'_, 'c>),
+    ) -> bool {
+        self.is_asked()
+            && cx.decisions.rehearse_news(self.session, cx.now, || {
+                checks(&Rehearsal { rights: self, cx });
+            })
+    }
+
+    /// Whether the last rehearsal has ended without some answers: they were too many, or the connection is being
+    /// closed. A request that would leave out what is refused, without a word, must fail then.
     pub fn lacks_answers(&self, cx: &Context<'_>) -> bool {
         self.is_asked() && cx.decisions.lacks_answers(self.session)
     }
@@ -134,12 +155,6 @@ impl Rehearsal<'_, '_> {
     pub fn generated_name(&self, prefix: &str) -> String {
         let bits = self.cx.decisions.name_bits(self.rights.session, None);
         name_with(prefix, bits.unwrap_or_default())
-    }
-
-    /// The following checks are for news that the server passes on, such as an advisory. The client has not asked for
-    /// it, so a backend that fails must not hold up or close its connection.
-    pub fn mark_as_news(&self) {
-        self.cx.decisions.mark_as_news(self.rights.session);
     }
 
     /// The decisions for the following checks are needed again when the connection ends.

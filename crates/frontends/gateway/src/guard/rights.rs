@@ -18,8 +18,8 @@ use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use super::decisions::WantedRight;
 use super::mqtt::MqttRules;
+use super::wanted_right::WantedRight;
 use crate::access::{Action, NamespaceAccess, User, UserKind, VhostGrants};
 use crate::frontend::Context;
 

@@ -4,7 +4,7 @@
 //! those of [`Rights`](super::Rights) for a client of AMQP or JMS that owns nothing.
 //!
 //! Caveat: a check blocks if the rights of the user are [asked](RightsSource::Asked). The event loop must not have
-//! such a user here.
+//! such a user here. A right without an answer is not permitted, so results must pass [`User::unless_undecided`].
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::denies;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use super::decisions::WantedRight;
 use super::outside::has_topics;
 use super::queues::is_subscription_queue;
+use super::wanted_right::WantedRight;
 use crate::access::{Action, NamespaceAccess, RightsAnswer, RightsSource, User, VhostGrants};
 
 /// What a user may do in one namespace.

@@ -2,7 +2,7 @@
 //! expire. The user's rights are checked again in any case.
 
 use amqp10::condition;
-use gateway::access::{Denied, Login, User};
+use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 
 use super::response::{ManagementResult, ManagementStep};
 use crate::error::Amqp10Error;
@@ -30,6 +30,11 @@ pub(super) fn renew(token: &[u8], scope: &mut Amqp10Scope<'_, '_>) -> Management
 /// The answer to the request follows, unless the connection fails.
 pub(crate) fn use_login(result: Result<User, Denied>, scope: &mut Amqp10Scope<'_, '_>) {
     let client = &mut *scope.client;
+    if result.as_ref().is_err_and(|denied| denied.is_unavailable) {
+        let text = BACKEND_SILENT.to_owned();
+        client.fail(Amqp10Error::new(condition::CONNECTION_FORCED, text));
+        return;
+    }
     let is_renewed = result.is_ok_and(|user| {
         let mut all = client.amqp_rights.iter_mut().chain([&mut client.rights]);
         all.all(|rights| scope.cx.renew(client.session, rights, user.clone()))
