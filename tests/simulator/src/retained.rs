@@ -221,6 +221,7 @@ impl RetainedScenario {
             }),
             bookmarks: bookmark.as_ref().map(|it| self.bookmark_change(it)),
             user: "ann".into(),
+            ..PublishExtras::default()
         };
         let (topology, mut route) = (self.node.engine().topology(), Route::default());
         let address = topology

@@ -312,7 +312,7 @@ impl MqttConnection {
         let Some(answer) = incoming.answer(number) else {
             return;
         };
-        let (kind, id) = (answer.kind, answer.id);
+        let (kind, id, has_full_queue) = (answer.kind, answer.id, answer.has_full_queue);
         answer.is_ready = true;
         answer.refusal = Some(Box::new(fault.clone()));
         if kind != MqttAnswerKind::Rec {
@@ -326,7 +326,8 @@ impl MqttConnection {
         for answer in later.filter(|answer| answer.id == id) {
             match answer.kind {
                 MqttAnswerKind::Rec if answer.is_ready => {
-                    answer.refusal = Some(Box::new(fault.clone()))
+                    answer.has_full_queue = has_full_queue;
+                    answer.refusal = Some(Box::new(fault.clone()));
                 }
                 MqttAnswerKind::Rec | MqttAnswerKind::Comp => return,
                 MqttAnswerKind::Ack => {}
@@ -425,12 +426,9 @@ impl MqttConnection {
                 (MqttAck::with_reason(answer.id, answer.reason), Vec::new());
             if let Some(fault) = &answer.refusal {
                 // As in RabbitMQ. A client that is disconnected would repeat the message at once, and for ever.
-                if answer.has_full_queue
-                    && answer.kind == MqttAnswerKind::Ack
-                    && self.version() < MqttVersion::V5
-                {
+                if answer.has_full_queue && self.version() < MqttVersion::V5 {
                     scope.shell.warn("unanswered MQTT messages", scope.cx, || {
-                        format!("an MQTT 3 message gets no PUBACK: {:?}", fault.text)
+                        format!("an MQTT 3 message is not acknowledged: {:?}", fault.text)
                     });
                     continue;
                 }

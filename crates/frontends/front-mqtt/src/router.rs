@@ -2,8 +2,9 @@
 
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ProducerCounters;
-use broker::id::{SessionId, Token};
-use broker::topology::{Address, Overflow, Topology};
+use broker::id::{QueueId, SessionId, Token};
+use broker::topology::{Address, Overflow, Queue, Topology};
+use declarations::mqtt_queues::MqttQueue;
 use formats::mqtt::stored::ReceivedMqtt;
 use formats::mqtt::topics::TopicMapping;
 use formats::partition::{Order, tag_hash};
@@ -53,7 +54,7 @@ impl MqttRouter {
         &mut self,
         session: SessionId,
         exchange: &Address,
-        message: PermittedPublish<'_>,
+        mut message: PermittedPublish<'_>,
         cx: &mut Context<'_>,
     ) -> RoutingOutcome {
         let (properties, stamped);
@@ -95,12 +96,21 @@ impl MqttRouter {
         self.producers.destinations += destinations.len() as u64;
 
         // A refused message may be sent again, so with QoS 2 it must have no effect. Only a transaction is refused as a
-        // whole. With QoS 1, one full queue does not keep a message from the others.
+        // whole. A full session is left out of it. With QoS 1, no full queue keeps a message from the others.
         let holds = route.others.holds();
         let effects = destinations.len() + holds.len() + usize::from(message.publish.retain);
-        let may_refuse = |destination| may_refuse(destination, cx.topology);
+        let may_refuse = |destination| refusing_queue(destination, cx.topology).is_some();
         let is_whole = message.publish.qos == Qos::ExactlyOnce && effects > 1;
         let commit = (message.token).filter(|_| is_whole && destinations.iter().any(may_refuse));
+        if commit.is_some() {
+            let sessions = refusing_sessions(destinations, cx.topology);
+            if !sessions.is_empty() {
+                message.extras = Some(PermittedExtras::with_optional_queues(
+                    message.extras.take(),
+                    sessions,
+                ));
+            }
+        }
         let publish = PublishCommand {
             token: message.token.filter(|_| commit.is_none()),
             envelope: &envelope,
@@ -137,12 +147,21 @@ impl MqttRouter {
     }
 }
 
-/// Whether this is a queue that refuses messages when it is full.
-fn may_refuse(destination: &Destination, topology: &Topology) -> bool {
+/// `None` unless this is a queue that refuses messages when it is full.
+fn refusing_queue<'t>(destination: &Destination, topology: &'t Topology) -> Option<&'t Queue> {
     let Destination::Queue(id) = *destination else {
-        return false;
+        return None;
     };
-    let queue = topology.queue_by_id(id);
-    let overflow = queue.and_then(|queue| queue.spec.effective_options().overflow);
-    overflow.is_some_and(|overflow| overflow != Overflow::DropHead)
+    let queue = &**topology.queue_by_id(id)?;
+    let overflow = queue.spec.effective_options().overflow?;
+    (overflow != Overflow::DropHead).then_some(queue)
+}
+
+#[cold]
+fn refusing_sessions(destinations: &[Destination], topology: &Topology) -> Vec<QueueId> {
+    let queues = destinations
+        .iter()
+        .filter_map(|it| refusing_queue(it, topology));
+    let sessions = queues.filter(|it| MqttQueue::of(&it.spec.name) == Some(MqttQueue::Session));
+    sessions.map(|it| it.id).collect()
 }

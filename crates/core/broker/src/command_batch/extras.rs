@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{CommandBatch, IndexSummary, PublishCommand};
-use crate::id::{NamespaceId, SessionId};
+use crate::id::{NamespaceId, QueueId, SessionId};
 use crate::queue_bookmarks::QueueBookmarkChange;
 use crate::topology::Hold;
 
@@ -18,6 +18,9 @@ pub struct PublishExtras {
     pub bookmarks: Option<QueueBookmarkChange>,
     /// In whose share a retained message or a will counts.
     pub user: Arc<str>,
+    /// Sorted. If these destinations are full, they miss the message without a refusal for its publisher, unless it
+    /// would then have no effect. Only for a message with bookmarks, or in a transaction.
+    pub optional_queues: Vec<QueueId>,
 }
 
 /// What becomes of the [retained](crate::retained) message of the envelope's address and key.

@@ -121,6 +121,9 @@ impl Node {
             || publish.token.is_some()
             || addressed.extras.bookmarks.is_some();
         let session = publish.session;
+        if !addressed.extras.optional_queues.is_empty() {
+            self.skip_full(&addressed.extras.optional_queues, publish.copies, context);
+        }
         self.publish(publish, context);
         if is_resent {
             return;

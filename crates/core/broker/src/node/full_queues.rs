@@ -1,7 +1,8 @@
 //! Full queues that refuse new messages.
 //!
 //! A refused message is still stored in its other queues, but its publisher gets the refusal. A
-//! message for a partition, and a transaction, are stored as a whole or not at all. A dead letter is
+//! message for a partition, and a transaction, are stored as a whole or not at all, except for
+//! [optional queues](crate::command_batch::PublishExtras::optional_queues). A dead letter is
 //! dropped if its target refuses it, unless its queue keeps it. A delayed message waits for room. A
 //! message that is moved into one queue stays where it is if the queue has no room for it, whether it
 //! refuses or drops messages.
@@ -93,6 +94,41 @@ impl Node {
         copies: PerShard<Option<BatchSlot>>,
         context: &mut BatchContext<'_>,
     ) -> Admission {
+        let (full, has_partition) = self.full_destinations(copies, context);
+        let Some(first) = full.first() else {
+            return Admission::Complete;
+        };
+        if let Some(token) = token.take() {
+            context.answer(session, token, Err(self.queue_full(*first)));
+        }
+        if self.remove_destinations(&full, copies, context) && !has_partition {
+            return Admission::Partial;
+        }
+        self.drop_copies(copies, context);
+        Admission::Refused
+    }
+
+    /// Removes those of the sorted `optional` queues that are full from the destinations of a message.
+    pub(super) fn skip_full(
+        &mut self,
+        optional: &[QueueId],
+        copies: PerShard<Option<BatchSlot>>,
+        context: &mut BatchContext<'_>,
+    ) {
+        let (mut full, _) = self.full_destinations(copies, context);
+        full.retain(|queue| optional.binary_search(queue).is_ok());
+        if !full.is_empty() {
+            self.remove_destinations(&full, copies, context);
+        }
+    }
+
+    /// The queues that refuse a message, and whether it is also for a partition.
+    #[inline]
+    fn full_destinations(
+        &mut self,
+        copies: PerShard<Option<BatchSlot>>,
+        context: &mut BatchContext<'_>,
+    ) -> (Vec<QueueId>, bool) {
         let mut full = Vec::new();
         let mut has_partition = false;
         for shard in ShardId::ALL {
@@ -111,14 +147,18 @@ impl Node {
                 }
             }
         }
-        let Some(first) = full.first() else {
-            return Admission::Complete;
-        };
+        (full, has_partition)
+    }
+
+    /// Drops or dead-letters a message for these queues. Returns whether it has another destination.
+    fn remove_destinations(
+        &mut self,
+        full: &[QueueId],
+        copies: PerShard<Option<BatchSlot>>,
+        context: &mut BatchContext<'_>,
+    ) -> bool {
         full.iter()
             .for_each(|queue| self.note_refusal(*queue, context.now));
-        if let Some(token) = token.take() {
-            context.answer(session, token, Err(self.queue_full(*first)));
-        }
         let mut is_stored = false;
         for shard in ShardId::ALL {
             let Some(copy) = copies[shard] else { continue };
@@ -133,15 +173,10 @@ impl Node {
                 self.refused.of_clients.extend(kept);
             }
             let head = &mut batch.heads[usize::from(copy.slot)];
-            head.destinations = head.destinations.without(&full);
+            head.destinations = head.destinations.without(full);
             is_stored |= !head.destinations.as_slice().is_empty();
         }
-        is_stored &= !has_partition;
-        if is_stored {
-            return Admission::Partial;
-        }
-        self.drop_copies(copies, context);
-        Admission::Refused
+        is_stored
     }
 
     /// Counts a message on its way into queues that refuse messages when they are full.
@@ -167,11 +202,13 @@ impl Node {
         let mut earlier: BTreeMap<QueueId, MessageTotals> = BTreeMap::new();
         let mut settled = BTreeSet::new();
         for command in rest {
-            let copies = match command {
+            let (copies, extras) = match command {
                 Command::Publish { producer, .. } if self.is_duplicate(producer.as_ref()) => {
                     continue;
                 }
-                Command::Publish { copies, .. } => copies,
+                Command::Publish { copies, extras, .. } => {
+                    (copies, extras.as_ref().map(|it| &it.extras))
+                }
                 Command::Settle { queue, .. } => {
                     settled.insert(*queue);
                     continue;
@@ -180,24 +217,36 @@ impl Node {
                 _ => continue,
             };
             let found = self.find_all_keys(*copies, context);
+            let optional = extras.map_or(&[][..], |it| &it.optional_queues[..]);
+            let (mut skipped, mut has_effect) =
+                (None, extras.is_some_and(|it| it.retain.is_some()));
             for shard in ShardId::ALL {
                 let Some(copy) = copies[shard] else { continue };
                 let head = context.writes[shard].head(copy);
                 let body_size = head.summary.body_size;
                 for destination in head.destinations.as_slice() {
                     let Destination::Queue(queue) = *destination else {
+                        has_effect = true;
                         continue;
                     };
                     if found.drops(queue) && !settled.contains(&queue) {
                         continue;
                     }
                     let earlier = earlier.entry(queue).or_default();
-                    if self.refuses(queue, *earlier, body_size) {
+                    if !self.refuses(queue, *earlier, body_size) {
+                        earlier.add(body_size);
+                        has_effect = true;
+                    } else if optional.binary_search(&queue).is_ok() {
+                        skipped = skipped.or(Some(queue));
+                    } else {
                         self.note_refusal(queue, context.now);
                         return Some(self.queue_full(queue));
                     }
-                    earlier.add(body_size);
                 }
+            }
+            if let Some(queue) = skipped.filter(|_| !has_effect) {
+                self.note_refusal(queue, context.now);
+                return Some(self.queue_full(queue));
             }
         }
         None

@@ -170,7 +170,7 @@ fn large_retained_messages_wait_for_the_end_of_an_alarm() {
 }
 
 #[test]
-fn a_full_queue_keeps_only_a_message_with_qos_2_from_the_others() {
+fn a_full_queue_that_is_no_session_keeps_only_qos_2_from_the_others() {
     let node = &mut harness();
     let mut full = QueueSpec::new("full", Durability::Durable);
     (full.options.messages_max, full.options.overflow) = (Some(1), Some(Overflow::Refuse));

@@ -1,7 +1,11 @@
 //! QoS 2 in both directions, with a break after each step.
 
 use amqp::Method;
-use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty, MqttPublish, MqttReason};
+use broker::drops::DropReason;
+use broker::topology::{
+    Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, TopologyChange,
+};
+use mqtt::{MqttAck, MqttConnect, MqttPacket, MqttProperty, MqttPublish, MqttReason, MqttVersion};
 use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, message, properties};
@@ -262,4 +266,72 @@ fn unfinished_messages_are_limited_across_connections() {
         peer.send(node, publish(1025, false)),
         "disconnect 0x93; closed"
     );
+}
+
+/// The absent session has room for one message.
+fn with_absent_session() -> GatewayHarness {
+    let mut node = harness();
+    MqttPeer::subscriber(&mut node, lasting("absent"), "#", 2).leave(&mut node);
+    node.change(TopologyChange::SetPolicy(PolicySpec {
+        targets: PolicyTargets {
+            queues: true,
+            addresses: false,
+        },
+        options: PolicyOptions {
+            messages_max: Some(1),
+            overflow: Some(Overflow::Refuse),
+            ..PolicyOptions::default()
+        },
+        ..PolicySpec::new("limit", PolicyLayer::User, "^mqtt-subscription-absent")
+    }));
+    node
+}
+
+#[test]
+fn a_full_session_keeps_no_message_from_the_others() {
+    let old = MqttConnect::new(MqttVersion::V311, "p");
+    for connect in [clean("p"), lasting("p"), old] {
+        let node = &mut with_absent_session();
+        let mut present = MqttPeer::subscriber(node, clean("present"), "a", 0);
+        let mut sender = MqttPeer::open(node, connect);
+        assert_eq!(
+            sender.send_all(
+                node,
+                [publish(1, false), publish(2, false), publish(2, true)]
+            ),
+            "pubrec #1; pubrec #2; pubrec #2"
+        );
+        assert_eq!(present.read(node), "publish a=x; publish a=x");
+        assert_eq!(
+            (counts(node, "absent"), node.dropped(DropReason::Refused)),
+            (Some((1, 0)), 1)
+        );
+        // Nobody else would get this one, so its publisher can send it again.
+        let refusal = if connect.version == MqttVersion::V5 {
+            "pubrec #3 0x97"
+        } else {
+            ""
+        };
+        assert_eq!(
+            sender.send(node, MqttPacket::Publish(message("b", "x", 2, 3))),
+            refusal
+        );
+    }
+}
+
+#[test]
+fn a_message_that_a_full_session_has_missed_is_stored_once() {
+    for cut in BREAKS {
+        let node = &mut with_absent_session();
+        MqttPeer::subscriber(node, lasting("other"), "a", 2).leave(node);
+        let mut sender = MqttPeer::open(node, lasting("p"));
+        sender.send_all(node, [publish(1, false), publish(2, false)]);
+        cut(node, &sender);
+        let mut sender = MqttPeer::connect(node, lasting("p")).0;
+        assert_eq!(sender.send(node, publish(2, true)), "pubrec #2");
+        assert_eq!(
+            [counts(node, "absent"), counts(node, "other")],
+            [Some((1, 0)), Some((2, 0))]
+        );
+    }
 }

@@ -129,10 +129,11 @@ fn a_refusal_is_an_acknowledgement_in_5_and_closes_in_3() {
         let mut old = MqttPeer::open(node, MqttConnect::new(MqttVersion::V311, "old"));
         if topic == "full" {
             assert_eq!(old.publish(node, topic, "x", 1), "");
+            assert_eq!(old.send_all(node, [with(topic, 2, &[]); 2]), "");
             assert_eq!(old.publish(node, "other", "x", 1), "puback #1");
+        } else {
+            assert_eq!(old.publish(node, topic, "x", 1), "closed");
         }
-        let qos = 1 + u8::from(topic == "full");
-        assert_eq!(old.publish(node, topic, "x", qos), "closed");
     }
     assert_eq!(peer.publish(node, &long[1..], "x", 1), "puback #1 0x10");
     for item in [

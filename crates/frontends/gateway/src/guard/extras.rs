@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use broker::command_batch::{PublishCommand, PublishExtras, RetainChange};
-use broker::id::SessionId;
+use broker::id::{QueueId, SessionId};
 use broker::retained::{RetainedCommand, RetainedKeys, RetainedSet};
 use broker::topology::{BindingTargetName, Hold, TopologyChange};
 use declarations::forbidden::Forbidden;
@@ -18,6 +18,20 @@ use crate::frontend::Context;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 pub struct PermittedExtras(PublishExtras);
+
+impl PermittedExtras {
+    /// Sets [`PublishExtras::optional_queues`]. That needs no right, because those queues keep their limits.
+    pub fn with_optional_queues(
+        others: Option<PermittedExtras>,
+        mut queues: Vec<QueueId>,
+    ) -> PermittedExtras {
+        queues.sort_unstable();
+        PermittedExtras(PublishExtras {
+            optional_queues: queues,
+            ..others.map(|it| it.0).unwrap_or_default()
+        })
+    }
+}
 
 impl Rights {
     /// Also names the user in whose share the message counts.
