@@ -54,6 +54,7 @@ mod statistics;
 mod subscribe;
 mod subscriptions;
 mod token;
+mod will_order;
 mod wills;
 
 use broker::event::Event;
@@ -280,5 +281,8 @@ impl Service for MqttFrontend {
     fn after_batch_end(&mut self, cx: &mut Context<'_>) {
         self.shared.groups.delete_abandoned(cx);
         self.shared.copies.remove_marks(cx);
+        if self.shared.wills.may_precede() {
+            self.scope(cx).precede_other_senders();
+        }
     }
 }

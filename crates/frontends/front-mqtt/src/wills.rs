@@ -8,9 +8,6 @@
 //! ```
 //!
 //! The key of the note says how much of its user's rights a new lead can check: see [`WillAuthor`].
-//!
-//! A will that would have been published by now, but for a new lead or a full disk, precedes the next message that an
-//! MQTT client publishes to its topic. Otherwise it would overwrite the state of a device that has a new client id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +30,6 @@ use gateway::clock::SteadyTime;
 use gateway::guard::{Exception, Rights, SendPermit};
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
-use crate::connection::MqttConnection;
 use crate::directory::MqttClientKey;
 use crate::incoming::retain_change;
 use crate::limits::WILL_BYTES_MAX;
@@ -170,10 +166,33 @@ impl WaitingWills {
         self.by_client.len()
     }
 
-    /// Whether a PUBLISH must ask [`MqttConnection::publish_earlier_wills`].
+    /// Whether any will must [precede](crate::will_order) the next message on its topic.
     #[inline]
     pub fn may_precede(&self) -> bool {
         !self.by_topic.is_empty()
+    }
+
+    /// The client of the first such will with this key.
+    pub fn first_on(&self, namespace: NamespaceId, key: &Arc<str>) -> Option<MqttClientKey> {
+        let start = (namespace, Arc::clone(key), Arc::<str>::default());
+        let (found_in, found_key, client_id) = self.by_topic.range(start..).next()?;
+        (*found_in == namespace && found_key == key).then(|| (namespace, Arc::clone(client_id)))
+    }
+
+    /// Takes a will that must precede a message. `None` within its delay: it would follow the message without a new
+    /// lead, too, so it goes on waiting.
+    pub fn take_preceding(
+        &mut self,
+        client: &MqttClientKey,
+        now: SteadyTime,
+    ) -> Option<OrphanedWill> {
+        let (_, orphan) = self.by_client.get(client)?;
+        if matches!(orphan.wait, WillWait::Return { delay_end } if now < delay_end) {
+            self.by_topic
+                .remove(&(client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
+            return None;
+        }
+        self.remove(client)
     }
 
     pub fn next_due(&self) -> Option<SteadyTime> {
@@ -216,49 +235,6 @@ impl WaitingWills {
         self.shares
             .release(&orphan.user, orphan.will.cost(&client.1));
         Some(orphan)
-    }
-}
-
-impl MqttConnection {
-    /// Publishes the wills that must precede a message. Returns `false` if the turn is over, and the message must wait.
-    #[cold]
-    pub fn publish_earlier_wills(
-        &self,
-        message: &MqttPublish<'_>,
-        scope: &mut MqttScope<'_, '_>,
-    ) -> bool {
-        let Some(topic) = self.incoming.topic_of(message) else {
-            return true;
-        };
-        let key = Arc::<str>::from(scope.shared.mapping.key(topic, &mut scope.shared.key));
-        let first = (self.namespace, Arc::clone(&key), Arc::<str>::default());
-        while let Some(entry) = scope
-            .shared
-            .wills
-            .by_topic
-            .range(first.clone()..)
-            .next()
-            .cloned()
-            && entry.0 == self.namespace
-            && entry.1 == key
-            && self.rights.permit_mqtt_publish(&key, scope.cx).is_ok()
-        {
-            let (wills, now) = (&mut scope.shared.wills, scope.cx.steady_now());
-            wills.by_topic.remove(&entry);
-            let client = (entry.0, entry.2);
-            // Within its delay, the will would follow the message without a new lead, too.
-            let wait = wills.by_client[&client].1.wait;
-            if !matches!(wait, WillWait::Return { delay_end } if now < delay_end)
-                && let Some(orphan) = wills.remove(&client)
-            {
-                scope.publish_will(self.session, &client, orphan);
-            }
-            scope.cx.topology.work().charge(cost::CHANGE);
-            if scope.cx.is_turn_over() {
-                return false;
-            }
-        }
-        true
     }
 }
 
@@ -334,7 +310,12 @@ impl MqttScope<'_, '_> {
         self.shared.wills.insert(client, due, orphan);
     }
 
-    fn publish_will(&mut self, session: SessionId, client: &MqttClientKey, orphan: OrphanedWill) {
+    pub fn publish_will(
+        &mut self,
+        session: SessionId,
+        client: &MqttClientKey,
+        orphan: OrphanedWill,
+    ) {
         let names = self.cx.topology.scope(client.0);
         let Some(exchange) = names.address(&self.shared.exchange) else {
             return self.discard_will(session, client);

@@ -10,6 +10,17 @@ use crate::frontend::{Context, Frontend, FrontendKind, Protocol};
 use crate::frontend_call::{BatchSenders, FrontendCall};
 use crate::report::TrafficReport;
 
+/// MQTT comes last, because its wills precede the messages that the others have added to the batch.
+const FINISH_ORDER: [FrontendKind; FrontendKind::ALL.len()] = [
+    FrontendKind::Amqp,
+    FrontendKind::Openwire,
+    FrontendKind::Rocketmq,
+    FrontendKind::Amqp10,
+    FrontendKind::Stream,
+    FrontendKind::Bridges,
+    FrontendKind::Mqtt,
+];
+
 /// Servers have all front ends. Tests may have fewer.
 #[derive(Default)]
 pub struct Frontends {
@@ -94,9 +105,19 @@ impl Frontends {
     pub(crate) fn for_each(
         &mut self,
         cx: &mut Context<'_>,
+        act: impl FnMut(&mut dyn Frontend, &mut Context<'_>),
+    ) {
+        self.for_each_of(FrontendKind::ALL, cx, act);
+    }
+
+    #[inline]
+    fn for_each_of(
+        &mut self,
+        kinds: [FrontendKind; FrontendKind::ALL.len()],
+        cx: &mut Context<'_>,
         mut act: impl FnMut(&mut dyn Frontend, &mut Context<'_>),
     ) {
-        for kind in FrontendKind::ALL {
+        for kind in kinds {
             if let Some(frontend) = &mut self.frontends[kind as usize] {
                 cx.names = cx.topology.scope(self.namespaces[kind as usize]);
                 self.call.set(for_all_sessions(kind));
@@ -108,7 +129,7 @@ impl Frontends {
     /// Ends a command batch.
     pub(crate) fn finish(&mut self, cx: &mut Context<'_>) {
         self.is_finishing = true;
-        self.for_each(cx, |frontend, cx| frontend.finish(cx));
+        self.for_each_of(FINISH_ORDER, cx, |frontend, cx| frontend.finish(cx));
         (self.is_finishing, self.senders) = (false, BatchSenders::Nobody);
     }
 

@@ -9,6 +9,7 @@ mod copies;
 mod extras;
 mod lease;
 mod message_batch;
+mod precedence;
 mod prices;
 mod tally;
 mod uploads;
@@ -29,6 +30,7 @@ pub use lease::{
 pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,
 };
+pub use precedence::{CollectedSend, PrecedingCommands};
 pub use tally::{PublishTally, TalliedMessages, TalliedSend};
 pub use uploads::UploadedBody;
 

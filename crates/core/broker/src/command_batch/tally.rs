@@ -48,14 +48,14 @@ pub struct TalliedMessages {
 
 /// The start of one record. Commands name their records in ascending order, so the next one is near.
 #[derive(Default)]
-struct RecordCursor {
+pub(super) struct RecordCursor {
     batch: usize,
     slot: usize,
     start: usize,
 }
 
 impl RecordCursor {
-    fn read<'b>(
+    pub(super) fn read<'b>(
         &mut self,
         commands: &'b CommandBatch,
         shard: ShardId,

@@ -1,9 +1,11 @@
 //! Wills, their delay, and a new lead.
 
+use amqp::BasicProperties;
 use broker::id::NamespaceId;
 use broker::topology::{NamespaceSpec, TopologyChange};
 use gateway::frontend::Alarms;
 use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttWill, Qos};
+use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
 use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
 
@@ -214,6 +216,34 @@ fn a_will_of_the_last_lead_precedes_a_newer_message_on_its_topic() {
     MqttPeer::connect(node, lasting("delayed"));
     node.advance_time(60_000);
     assert_eq!([reader.read(node), node.holders("waiting-wills")], ["", ""]);
+}
+
+#[test]
+fn a_will_of_the_last_lead_precedes_a_message_of_another_protocol() {
+    for (connect, delivery_mode) in [(clean("watcher"), 1), (lasting("watcher"), 2)] {
+        let node = &mut harness();
+        for name in ["a", "b"] {
+            MqttPeer::open(node, with_will(clean(name), &[]));
+        }
+        restart(node);
+        let mut reader = MqttPeer::subscriber(node, connect, "#", 0);
+        let properties = BasicProperties {
+            delivery_mode: Some(delivery_mode),
+            ..BasicProperties::default()
+        };
+        let mut sender = AmqpTestClient::open(node);
+        sender.publish(node, "amq.topic", "other", &properties, b"x");
+        assert_eq!(reader.read(node), "publish other=x");
+        sender.publish(node, "amq.topic", "will", &properties, b"online");
+        sender.publish(node, "amq.topic", "other", &properties, b"y");
+        assert_eq!(
+            reader.read(node),
+            format!("{WILL}; {WILL}; publish will=online; publish other=y")
+        );
+        reader.leave(node);
+        restart(node);
+        assert_eq!(node.holders("waiting-wills"), "");
+    }
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use broker::command_batch::{
-    BranchPreparation, Command, CommandBatch, Credit, LeaseCommand, LeaseSource, PublishCommand,
-    UploadedBody,
+    BranchPreparation, CollectedSend, Command, CommandBatch, Credit, LeaseCommand, LeaseSource,
+    PrecedingCommands, PublishCommand, UploadedBody,
 };
 use broker::drops::DropReason;
 use broker::id::{ConsumerId, SessionId, Token};
@@ -163,6 +163,18 @@ impl<'a> GuardedCommands<'a> {
     #[inline]
     pub fn uploaded_together(&self, parts: &[&[u8]]) -> Option<UploadedBody> {
         self.0.uploaded_together(parts)
+    }
+
+    pub fn visit_sends(&self, visit: &mut dyn FnMut(CollectedSend<'_>)) {
+        self.0.visit_sends(visit);
+    }
+
+    pub fn begin_preceding(&mut self) -> PrecedingCommands {
+        self.0.begin_preceding()
+    }
+
+    pub fn move_to_front(&mut self, commands: PrecedingCommands) {
+        self.0.move_to_front(commands);
     }
 
     /// Each command of a transaction has its own proof.
