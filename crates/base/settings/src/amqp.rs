@@ -45,11 +45,11 @@ section! {
         /// All connections together may have this many channels. With 0, there is no limit.
         channel_max_per_node: usize, range(0..=U32_MAX);
         /// A channel may have this many consumers.
-        consumer_max_per_channel: usize = 10_000, range(1..=U32_MAX);
+        consumer_max_per_channel: usize = 65_536, range(1..=U32_MAX);
         /// An AMQP 1.0 connection may have this many sessions. With 0, `amqp.channel_max` applies.
         session_max_per_connection: u16;
         /// An AMQP 1.0 session may have this many links.
-        link_max_per_session: usize = 10_000, range(1..=10_000);
+        link_max_per_session: usize = 65_536, range(1..=65_536);
         /// An AMQP 1.0 client may send this many messages on a link before they are stored.
         max_link_credit: u32 = 1000, range(1..=65_535);
         /// The server holds at most this many virtual hosts, or 10,000 with 0.

@@ -41,7 +41,7 @@ impl Default for Amqp10Settings {
             amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
             interceptors: Interceptors::default(),
-            links_max: 10_000,
+            links_max: 65_536,
             user_unfinished_bytes_max: 1 << 30,
         }
     }

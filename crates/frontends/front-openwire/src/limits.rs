@@ -12,7 +12,7 @@ pub(crate) const NAME_SHOWN_MAX: usize = 128;
 pub(crate) const PULL_IMMEDIATE_MS: u64 = 50;
 
 /// Per connection. Closing a connection ends all of them in one step.
-pub(crate) const CONSUMERS_MAX: usize = 10_000;
+pub(crate) const CONSUMERS_MAX: usize = 65_536;
 pub(crate) const PRODUCERS_MAX: usize = 50_000;
 /// Blocked messages, per connection: with and without a sender that waits for the
 /// response. Beyond either limit the socket is not read.

@@ -96,7 +96,11 @@ fn names_are_limited_over_amqp() {
 
 #[test]
 fn channels_and_consumers_are_limited_over_amqp() {
-    let mut world = amqp_client::harness();
+    // Only `--all` takes the time for the default.
+    let mut settings = front_amqp::AmqpSettings::default();
+    let consumers_max = support::seed_count(settings.amqp.consumer_max_per_channel);
+    settings.amqp.consumer_max_per_channel = consumers_max;
+    let mut world = GatewayHarness::new(amqp_client::frontends_with(settings));
     let mut client = amqp_client::AmqpTestClient::open(&mut world);
     let refused = call_until_refused(10, |n| {
         let mut bytes = Vec::new();
@@ -113,7 +117,7 @@ fn channels_and_consumers_are_limited_over_amqp() {
          negotiated channel_max (2047) (20/10)"
     );
     let mut client = amqp_client::AmqpTestClient::open(&mut world);
-    let refused = call_until_refused(21, |n| {
+    let refused = call_until_refused(132, |n| {
         let name = format!("q{n}");
         let tags: Vec<_> = (0..500).map(|number| format!("c{n}-{number}")).collect();
         let mut methods = vec![declare(&name)];
@@ -122,8 +126,10 @@ fn channels_and_consumers_are_limited_over_amqp() {
     });
     assert_eq!(
         refused,
-        "0 connection.close 530 NOT_ALLOWED - reached maximum (10000) of consumers per channel \
-         (60/20)"
+        format!(
+            "0 connection.close 530 NOT_ALLOWED - reached maximum ({consumers_max}) of consumers per \
+             channel (60/20)"
+        )
     );
 }
 
@@ -169,17 +175,17 @@ fn connection_resources_are_limited_over_openwire() {
         refused,
         format!("{failure}openwire-producers has reached 50000")
     );
-    let refused = call_until_refused(11, |n| {
+    // Only `--all` takes the time to reach the limit.
+    let thousands = support::seed_count(66);
+    let refused = (0..thousands).find_map(|n| {
         let to = queue(&format!("q{n}"));
         let consumer = |value| OpenwireCommand::ConsumerInfo(client.consumer(value, to.clone(), 0));
         let consumers: Vec<_> = many(n).map(consumer).collect();
         client.send_frames(&mut world, &consumers);
-        client.receive(&mut world)
+        client.receive(&mut world).into_iter().next()
     });
-    assert_eq!(
-        refused,
-        format!("{failure}openwire-consumers has reached 10000")
-    );
+    let expected = format!("{failure}openwire-consumers has reached 65536");
+    assert_eq!(refused, (thousands == 66).then_some(expected));
     let refused = call_until_refused(2_000, |_| {
         let pull = MessagePull {
             consumer_id: Some(client.consumer_id(2)),

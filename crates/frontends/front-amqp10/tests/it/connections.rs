@@ -105,6 +105,19 @@ fn an_error_ends_no_more_than_it_must() {
     );
 }
 
+/// A gateway attaches a link for each of its devices. Only `--all` takes the time for all of them.
+#[test]
+fn a_session_may_have_more_than_ten_thousand_links() {
+    let node = &mut node_with(Amqp10Settings::default());
+    let mut peer = Amqp10Peer::open(node);
+    for handle in 0..support::seed_count(10_001) as u32 {
+        assert_eq!(
+            peer.attach(node, receiver(handle, "/queues/q")),
+            format!("attach {handle}")
+        );
+    }
+}
+
 #[test]
 fn sessions_and_links_have_limits() {
     let node = &mut node_with(Amqp10Settings {
