@@ -50,7 +50,8 @@ section! {
         queue_qos0_messages: bool = true;
         /// A session may have this many unacknowledged deliveries.
         prefetch: u16 = 128, range(1..=65_535);
-        /// A client may have this many unfinished messages with QoS 2, in each direction.
+        /// A client may have this many unfinished messages with QoS 2, in each direction. A clean session of 3.x
+        /// may send more.
         receive_maximum: u16 = 1024, range(1..=1024);
         /// A client may use this many topic aliases.
         topic_alias_maximum: u16 = 16, range(0..=1024);

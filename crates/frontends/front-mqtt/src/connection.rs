@@ -18,7 +18,6 @@ use crate::directory::MqttClientKey;
 use crate::fault::MqttFault;
 use crate::feeds::MqttFeeds;
 use crate::incoming::MqttIncoming;
-use crate::limits::ANSWERS_MAX;
 use crate::opening::{MqttHello, SessionTerms};
 use crate::outgoing::MqttOutgoing;
 use crate::shared::MqttScope;
@@ -306,7 +305,7 @@ impl MqttConnection {
                 self.pending.is_some()
                     || self.awaits_alarm
                     || self.awaits_rights
-                    || self.incoming.unanswered() >= ANSWERS_MAX
+                    || self.incoming.is_full()
             }
             MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => true,
             MqttPhase::Greeting | MqttPhase::Ending | MqttPhase::Ended => false,

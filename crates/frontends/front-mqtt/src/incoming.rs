@@ -20,13 +20,15 @@ use mqtt::{
 use crate::connection::MqttConnection;
 use crate::fault::MqttFault;
 use crate::forbidden_topics::check_not_reserved;
-use crate::limits::{KEPT_ITEMS_MAX, TOPIC_BYTES_MAX};
+use crate::limits::{ANSWERS_MAX, KEPT_ITEMS_MAX, QOS_2_ANSWERS_MAX, TOPIC_BYTES_MAX};
 use crate::outgoing::{MARKS_PER_COMMAND_MAX, bookmark_name, bookmarked_id};
 use crate::router::{PermittedPublish, RoutingOutcome};
 use crate::shared::MqttScope;
 use crate::token::MqttToken;
 
 const UNRELEASED: &str = "i";
+/// An identifier in its set.
+const IDENTIFIER_BYTES: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct MqttIncoming {
@@ -61,9 +63,11 @@ enum MqttAnswerKind {
 }
 
 impl MqttIncoming {
+    /// Whether the next packets must wait for answers of the broker.
     #[inline]
-    pub fn unanswered(&self) -> usize {
-        self.answers.len()
+    pub fn is_full(&self) -> bool {
+        self.answers.len() >= QOS_2_ANSWERS_MAX
+            && (self.answers.len() >= ANSWERS_MAX || self.unreleased.len() > QOS_2_ANSWERS_MAX)
     }
 
     pub fn unreleased(&self) -> usize {
@@ -140,7 +144,9 @@ impl MqttIncoming {
             .iter()
             .flatten()
             .map(|it| it.len() + ENTRY_BYTES);
-        size_of_val(&*self.aliases) + topics.sum::<usize>()
+        size_of_val(&*self.aliases)
+            + topics.sum::<usize>()
+            + self.unreleased.len() * IDENTIFIER_BYTES
     }
 
     /// The memory of the answers that wait for the broker.
@@ -214,7 +220,10 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
         let max = scope.shared.settings.mqtt.receive_maximum;
-        if self.incoming.unreleased.len() >= usize::from(max) {
+        // A client of 3.x cannot know the limit. It would repeat messages whose identifiers only this connection has.
+        if self.incoming.unreleased.len() >= usize::from(max)
+            && (self.version() == MqttVersion::V5 || self.durable_queue().is_some())
+        {
             let text = format!("more than {max} messages with QoS 2 are unfinished");
             return Err(
                 MqttFault::new(MqttReason::RECEIVE_MAXIMUM_EXCEEDED, text).at(Limit::set_by(

@@ -335,3 +335,15 @@ fn a_message_that_a_full_session_has_missed_is_stored_once() {
         );
     }
 }
+
+/// MQTT.js, and so Node-RED, sends a burst without waiting for any answer.
+#[test]
+fn a_clean_session_of_3_may_leave_any_number_of_messages_unfinished() {
+    let node = &mut harness();
+    MqttPeer::subscriber(node, lasting("reader"), "a", 2).leave(node);
+    let mut peer = MqttPeer::open(node, MqttConnect::new(MqttVersion::V311, "a"));
+    let answer = peer.send_all(node, (1..=3000).map(|id| publish(id, false)));
+    assert!(answer.ends_with("pubrec #3000"), "{answer}");
+    assert_eq!(peer.send(node, publish(1, true)), "pubrec #1");
+    assert_eq!(counts(node, "reader"), Some((3000, 0)));
+}
