@@ -142,8 +142,11 @@ impl Destinations {
 
     /// The destinations other than these queues.
     pub(crate) fn without(&self, queues: &[QueueId]) -> Destinations {
+        // A fleet can have thousands of full queues.
+        let mut queues = queues.to_vec();
+        queues.sort_unstable();
         let is_other = |destination: &&Destination| match destination {
-            Destination::Queue(queue) => !queues.contains(queue),
+            Destination::Queue(queue) => queues.binary_search(queue).is_err(),
             Destination::Partition(_) | Destination::Timer(_) => true,
         };
         let rest = self.as_slice().iter().filter(is_other);
