@@ -15,6 +15,8 @@ section! {
         dots_separate: bool;
         /// With `mqtt.dots_separate`, a first level such as `spBv1.0` stays one level, as `spBv1___0` in routing keys.
         sparkplug: bool;
+        /// Without `mqtt.dots_separate`, the topic `a/b` is the JMS topic `VirtualTopic.a.b`.
+        virtual_topics: bool;
         /// A client may omit its credentials. With `false`, every client needs a password or a certificate.
         allow_anonymous: bool = true;
         /// The key `access.activemq_anonymous` also admits MQTT clients.

@@ -36,7 +36,11 @@ impl MqttSettings {
     }
 
     pub(crate) fn mapping(&self) -> TopicMapping {
-        TopicMapping::of(self.mqtt.dots_separate, self.mqtt.sparkplug)
+        TopicMapping::of(
+            self.mqtt.dots_separate,
+            self.mqtt.sparkplug,
+            self.mqtt.virtual_topics,
+        )
     }
 
     /// The largest packet after the login.

@@ -67,7 +67,11 @@ impl LoopQuery for TakeMqttTopics {
         MqttTopics {
             vhost: settings.vhost.as_ref().unwrap_or(jms_vhost).clone(),
             exchange: settings.exchange.clone(),
-            mapping: TopicMapping::of(settings.dots_separate, settings.sparkplug),
+            mapping: TopicMapping::of(
+                settings.dots_separate,
+                settings.sparkplug,
+                settings.virtual_topics,
+            ),
             retain_available: settings.retain_available,
         }
     }

@@ -48,7 +48,8 @@ impl<'r> MqttDelivery<'r> {
         };
         let envelope = &record.envelope;
         // A dead letter or a shovel may have given the message another key. That of the default exchange names a queue.
-        let keeps_topic = stored.mapping.is_key_of(stored.topic, envelope.key)
+        let keeps_topic = mapping != TopicMapping::VirtualTopics
+            && stored.mapping.is_key_of(stored.topic, envelope.key)
             || envelope.address.is_empty()
             || mapping == TopicMapping::Sparkplug
                 && mapping.binding_key(stored.topic) == envelope.key;

@@ -96,7 +96,7 @@ impl<'a> ReceivedMqtt<'a> {
         scratch.push(
             publish.qos.number()
                 | (u8::from(publish.retain) * RETAIN)
-                | (u8::from(mapping != TopicMapping::Swap) * DOTS_SEPARATE)
+                | (u8::from(!mapping.swaps_dots()) * DOTS_SEPARATE)
                 | (u8::from(names_exchange) * EXCHANGE),
         );
         put_text(client_id, scratch);

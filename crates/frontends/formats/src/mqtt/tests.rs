@@ -425,3 +425,29 @@ fn an_unreadable_record_becomes_its_bare_bytes() {
     assert_eq!(sample.written(&HEAD, &mut Vec::new()).payload, b"x");
     assert_eq!(sample.through_amqp().record().body(), b"x");
 }
+
+#[test]
+fn virtual_topics_have_their_prefix_once() {
+    let mapping = super::topics::TopicMapping::VirtualTopics;
+    for (topic, key, delivered) in [
+        ("a/v1.0", "VirtualTopic.a.v1/0", "a/v1.0"),
+        ("VirtualTopic/a", "VirtualTopic.a", "a"),
+        ("$SYS/a", "$SYS.a", "$SYS/a"),
+        (
+            "VirtualTopic/$SYS/a",
+            "VirtualTopic.$SYS.a",
+            "VirtualTopic/$SYS/a",
+        ),
+        ("VirtualTopic/", "VirtualTopic.", "VirtualTopic/"),
+    ] {
+        assert_eq!(mapping.binding_key(topic), key);
+        let sample = RecordSample::published_to((mapping, TOPICS), topic, &[]);
+        assert_eq!(
+            MqttDelivery::of(&sample.record(), mapping, TOPICS).topic(),
+            delivered
+        );
+    }
+    assert_eq!(mapping.filter(&mapping.binding_key("+/#")), "+/#");
+    assert_eq!(mapping.name_in_key("ann.lee"), "ann/lee");
+    assert!(mapping.matches("+", "VirtualTopic/a") && !mapping.matches("#", "$SYS/a"));
+}

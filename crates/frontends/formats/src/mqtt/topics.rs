@@ -25,7 +25,12 @@ pub enum TopicMapping {
     DotsSeparate,
     /// Like [`TopicMapping::DotsSeparate`], but the dot in a first level such as `spBv1.0` becomes `___`.
     Sparkplug,
+    /// Like [`TopicMapping::Swap`], but a key begins with `VirtualTopic.`, unless its topic begins with `$`.
+    VirtualTopics,
 }
+
+/// As in ActiveMQ's `mqtt-virtual-topic-subscriptions`, a topic that has this first level does not get it twice.
+const VIRTUAL_PREFIX: &str = "VirtualTopic.";
 
 /// Replaces the dot in Sparkplug's version, as in RabbitMQ.
 const VERSION_DOT: &str = "___";
@@ -48,12 +53,27 @@ fn sparkplug_dot(key: &str, dot: &str) -> Option<usize> {
 
 impl TopicMapping {
     /// For the settings with these names.
-    pub fn of(dots_separate: bool, sparkplug: bool) -> TopicMapping {
+    pub fn of(dots_separate: bool, sparkplug: bool, virtual_topics: bool) -> TopicMapping {
         match (dots_separate, sparkplug) {
+            (false, _) if virtual_topics => TopicMapping::VirtualTopics,
             (false, _) => TopicMapping::Swap,
             (true, false) => TopicMapping::DotsSeparate,
             (true, true) => TopicMapping::Sparkplug,
         }
+    }
+
+    #[inline]
+    pub(super) fn swaps_dots(self) -> bool {
+        matches!(self, TopicMapping::Swap | TopicMapping::VirtualTopics)
+    }
+
+    /// The part of a key that clients see. It is never empty, and imitates no topic that wildcards skip.
+    fn without_prefix(self, key: &str) -> &str {
+        let rest = key
+            .strip_prefix(VIRTUAL_PREFIX)
+            .filter(|_| self == TopicMapping::VirtualTopics);
+        rest.filter(|it| !it.is_empty() && !it.starts_with('$'))
+            .unwrap_or(key)
     }
 
     /// Restores the dot of Sparkplug's version in `text`, which is the topic or filter for `key`.
@@ -70,7 +90,7 @@ impl TopicMapping {
     fn key_byte(self, byte: u8) -> u8 {
         match byte {
             b'/' => b'.',
-            b'.' if self == TopicMapping::Swap => b'/',
+            b'.' if self.swaps_dots() => b'/',
             b'+' => b'*',
             b'*' => b'+',
             other => other,
@@ -84,10 +104,20 @@ impl TopicMapping {
         bytes.clear();
         bytes.extend(topic.bytes().map(|byte| self.key_byte(byte)));
         *buffer = String::from_utf8(bytes).expect("only ASCII was replaced");
-        if self == TopicMapping::Sparkplug
-            && let Some(at) = sparkplug_dot(buffer, ".").filter(|at| topic.as_bytes()[*at] == b'.')
-        {
-            buffer.replace_range(at..=at, VERSION_DOT);
+        match self {
+            TopicMapping::Swap | TopicMapping::DotsSeparate => {}
+            TopicMapping::Sparkplug => {
+                if let Some(at) =
+                    sparkplug_dot(buffer, ".").filter(|at| topic.as_bytes()[*at] == b'.')
+                {
+                    buffer.replace_range(at..=at, VERSION_DOT);
+                }
+            }
+            TopicMapping::VirtualTopics => {
+                if !buffer.starts_with('$') && !buffer.starts_with(VIRTUAL_PREFIX) {
+                    buffer.insert_str(0, VIRTUAL_PREFIX);
+                }
+            }
         }
         buffer
     }
@@ -103,7 +133,9 @@ impl TopicMapping {
     /// compares keys with the name as it is.
     pub fn name_in_key(self, name: &str) -> String {
         match self {
-            TopicMapping::Swap => self.binding_key(name),
+            TopicMapping::Swap | TopicMapping::VirtualTopics => {
+                TopicMapping::Swap.binding_key(name)
+            }
             TopicMapping::DotsSeparate | TopicMapping::Sparkplug => name.to_owned(),
         }
     }
@@ -122,6 +154,7 @@ impl TopicMapping {
         if key.is_empty() {
             return PLACEHOLDER.into();
         }
+        let key = self.without_prefix(key);
         let valid = |it| match it {
             _ if it == '#' || mqtt::is_disallowed(it) => PLACEHOLDER,
             '*' => '*',
@@ -132,6 +165,7 @@ impl TopicMapping {
 
     /// The inverse of [`Self::binding_key`], except for the dots of [`TopicMapping::DotsSeparate`].
     pub fn filter(self, binding_key: &str) -> String {
+        let binding_key = self.without_prefix(binding_key);
         let filter = binding_key.chars().map(|it| self.filter_char(it));
         self.with_version_dot(binding_key, filter.collect())
     }
@@ -139,7 +173,7 @@ impl TopicMapping {
     fn filter_char(self, of_key: char) -> char {
         match of_key {
             '.' => '/',
-            '/' if self == TopicMapping::Swap => '.',
+            '/' if self.swaps_dots() => '.',
             '*' => '+',
             '+' => '*',
             other => other,
@@ -157,6 +191,11 @@ impl TopicMapping {
             TopicMapping::Sparkplug => {
                 let [filter, topic] = [filter, topic]
                     .map(|it| TopicMapping::DotsSeparate.filter(&self.binding_key(it)));
+                filter_matches(&filter, &topic)
+            }
+            TopicMapping::VirtualTopics => {
+                let [filter, topic] =
+                    [filter, topic].map(|it| TopicMapping::Swap.filter(&self.binding_key(it)));
                 filter_matches(&filter, &topic)
             }
         }

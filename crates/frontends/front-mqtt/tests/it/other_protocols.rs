@@ -1,10 +1,13 @@
 //! What the queues of other protocols get from MQTT clients: messages, events and traces.
 
+use amqp::BasicProperties;
 use broker::id::Durability;
 use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
-use mqtt::MqttConnect;
+use front_mqtt::MqttSettings;
+use mqtt::{MqttConnect, MqttPacket, MqttPublish};
+use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
-use testbed::mqtt_client::{MqttPeer, clean, harness, lasting};
+use testbed::mqtt_client::{MqttPeer, clean, harness, harness_with, lasting, message};
 
 fn bind(node: &mut GatewayHarness, source: &str, queue: &str, key: &str) {
     node.change(TopologyChange::Bind {
@@ -33,6 +36,35 @@ fn a_topic_is_a_key_of_the_exchange() {
         ["puback #1", "puback #1 0x10"]
     );
     assert_eq!(node.queue_status("q").unwrap().ready, 1);
+}
+
+#[test]
+fn with_virtual_topics_other_protocols_see_a_prefix() {
+    let mut settings = MqttSettings::default();
+    settings.mqtt.virtual_topics = true;
+    let node = &mut harness_with(settings);
+    node.change(TopologyChange::DeclareQueue(QueueSpec::new(
+        "q",
+        Durability::Durable,
+    )));
+    bind(node, "amq.topic", "q", "VirtualTopic.a.*");
+    let state = MqttPublish {
+        retain: true,
+        ..message("a/b", "state", 0, 0)
+    };
+    MqttPeer::open(node, clean("p")).send(node, MqttPacket::Publish(state));
+    assert_eq!(node.queue_status("q").unwrap().ready, 1);
+    let mut peer = MqttPeer::open(node, lasting("a"));
+    assert_eq!(
+        peer.subscribe(node, "#", 0),
+        "suback 0; publish a/b=state retain"
+    );
+    let mut sender = AmqpTestClient::open(node);
+    for key in ["a.c", "VirtualTopic.a.d"] {
+        sender.publish(node, "amq.topic", key, &BasicProperties::default(), b"x");
+    }
+    assert_eq!(peer.read(node), "publish a/d=x");
+    assert_eq!(peer.unsubscribe(node, &["#"]), "unsuback 0");
 }
 
 /// This is how a migration leaves the sessions of RabbitMQ.

@@ -15,6 +15,8 @@ const NUMBERS: [(&str, &str, u64); 4] = [
 /// Connectors of other protocols have these, too.
 const COMMON: [&str; 3] = ["maxFrameSize", "connectAttemptTimeout", "allowLinkStealing"];
 
+const VIRTUAL_TOPICS: &str = "mqtt.virtual_topics";
+
 pub(super) const ALWAYS_STEALS: &str =
     "as MQTT demands, a new connection always replaces one with its client id";
 
@@ -43,8 +45,12 @@ impl XmlTranslator<'_> {
                 Omitted("a filter that begins with a wildcard matches no topic with $".into())
             }
             ("allowLinkStealing", _) => Omitted(ALWAYS_STEALS.into()),
+            ("subscriptionStrategy", "mqtt-virtual-topic-subscriptions") => {
+                self.set(VIRTUAL_TOPICS, true, connector);
+                Taken(format!("{VIRTUAL_TOPICS}, for all ports"))
+            }
             ("subscriptionStrategy", _) => {
-                Omitted("a session is one queue, and its topics get no prefix VirtualTopic".into())
+                Omitted("Troika has only the strategies that come with ActiveMQ".into())
             }
             _ => return None,
         })

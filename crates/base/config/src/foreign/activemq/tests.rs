@@ -200,12 +200,14 @@ fn mqtt_connectors_become_listeners_that_keep_no_server_from_starting() {
     };
     let found = of(&[
         "mqtt+nio://0.0.0.0:2?maximumConnections=7&amp;wireFormat.maxFrameSize=9000&amp;\
-         transport.defaultKeepAlive=1500&amp;transport.connectAttemptTimeout=500",
+         transport.defaultKeepAlive=1500&amp;transport.connectAttemptTimeout=500&amp;\
+         transport.subscriptionStrategy=mqtt-virtual-topic-subscriptions",
         "ws://h:3?transport.activeMQSubscriptionPrefetch=5&amp;wireFormat.maxFrameSize=20000",
     ]);
     let expected = crate::MqttConfig {
         max_packet_size: Some(9000),
         default_keep_alive: 2,
+        virtual_topics: true,
         login_timeout: 500,
         prefetch: 5,
         ignore_colons_in_username: true,
