@@ -35,6 +35,15 @@ section! {
         /// This password opens an encrypted key.
         #[serde(skip_serializing_if = "Option::is_none")]
         key_password: Option<SecretKey>, unset("that of the key store"), since(4);
+        /// For AMQP 1.0, this file replaces `bridges.tls.ca`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        amqp10_ca: Option<String>, since(5);
+        /// For AMQP 1.0, this file replaces `bridges.tls.certificate` and its key.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        amqp10_certificate: Option<String>, since(5);
+        /// This file has the private key of `bridges.tls.amqp10_certificate`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        amqp10_key: Option<String>, unset("the certificate's file"), since(5);
         /// The URI of a bridge may name only these files.
         #[serde(with = "list")]
         files: Vec<String>, kind(Kind::List("a path in quotes, or a list of them"));
@@ -45,6 +54,15 @@ section! {
 }
 
 impl BridgesTlsConfig {
+    /// The same settings, with the files for AMQP 1.0 in place of the usual ones.
+    pub fn for_amqp10(mut self) -> BridgesTlsConfig {
+        self.ca = self.amqp10_ca.take().or(self.ca);
+        if self.amqp10_certificate.is_some() {
+            (self.certificate, self.key) = (self.amqp10_certificate.take(), self.amqp10_key.take());
+        }
+        self
+    }
+
     /// Each with the name of its key.
     pub fn passwords(&self) -> [(&'static str, Option<&SecretKey>); 3] {
         [

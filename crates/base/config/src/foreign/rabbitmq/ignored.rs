@@ -119,11 +119,11 @@ const OMITTED: &ReasonedKeys = &[
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "amqp10_client channel_interceptor tracing aws",
+        "channel_interceptor tracing aws",
     ),
     (
         "Troika chooses this for its shovels and federation links itself",
-        "shovel federation",
+        "shovel federation amqp10_client",
     ),
     (
         "Troika accepts a WebSocket at any path",

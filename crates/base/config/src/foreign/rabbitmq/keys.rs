@@ -253,6 +253,8 @@ impl<'a> ConfTranslator<'a> {
             ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),
             ["ssl_options", _, ..] => self.take_tls(tls::AMQP, line),
             ["amqp_client", "ssl_options", name] => self.take_client_tls(name, line),
+            ["amqp10_client", "ssl_options", name] => self.take_amqp10_client_tls(name, line),
+            ["amqp10_client", "ssl_options"] => as_it_is("it sets no option"),
             ["loopback_users", ..] => {
                 self.take_loopback_users(key.strip_prefix("loopback_users."), line)
             }

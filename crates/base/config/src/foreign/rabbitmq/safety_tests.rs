@@ -26,7 +26,7 @@ const SAFETY_WORDS: &str = "auth login user pass permission credential secret an
 /// Why such a key is harmless all the same, and how its name begins.
 #[rustfmt::skip]
 const HARMLESS: [(&str, &str); 5] = [
-    ("the protocol or plugin is not served", "amqp10_client. tracing."),
+    ("the protocol or plugin is not served", "tracing."),
     ("no log is sent anywhere", "log."),
     ("no registry of nodes is asked", "cluster_formation. distribution.listener.port_range."),
     ("it is about Erlang's processes", "credentials_obfuscation. background_gc_ num_acceptors. stomp.num_acceptors. \
@@ -95,6 +95,26 @@ fn no_safeguard_is_without_effect() {
     assert_eq!(
         Vec::from_iter(safeguards.iter().filter(is_ignored)),
         [""; 0]
+    );
+}
+
+#[test]
+fn shovels_of_amqp_1_0_have_their_own_authorities_and_certificate() {
+    let translation = translate(
+        "amqp_client.ssl_options.cacertfile = usual.pem\namqp10_client.ssl_options.cacertfile = ca.pem\n\
+         amqp10_client.ssl_options.certfile = own.pem\namqp10_client.ssl_options.keyfile = key.pem\n\
+         amqp10_client.ssl_options.crl_check = true",
+    );
+    translation.check().unwrap();
+    let usual = imported(&translation).bridges.tls;
+    assert_eq!(
+        (usual.ca.as_deref(), usual.certificate.as_deref()),
+        (Some("usual.pem"), None)
+    );
+    let own = usual.for_amqp10();
+    assert_eq!(
+        [own.ca, own.certificate, own.key].map(Option::unwrap),
+        ["ca.pem", "own.pem", "key.pem"]
     );
 }
 

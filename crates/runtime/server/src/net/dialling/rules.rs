@@ -8,6 +8,7 @@ use config::networks::Network;
 use config::trust::{Trust, TrustedNetwork, with_remedy};
 use config::{BridgesConfig, BridgesTlsConfig, ServerConfig, is_host_name};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint, EndpointTls};
+use gateway::frontend::Protocol;
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
 const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
@@ -123,6 +124,9 @@ impl DialRules {
     /// What completes the TLS options of an endpoint. Trust lends the server's certificate to nobody.
     pub fn tls_defaults(&self, endpoint: &Endpoint) -> BridgesTlsConfig {
         let mut defaults = self.config.tls.clone();
+        if endpoint.protocol == Protocol::Amqp10 {
+            defaults = defaults.for_amqp10();
+        }
         if self.needs_trust(endpoint) {
             (defaults.certificate, defaults.key) = (None, None);
         }
@@ -156,7 +160,8 @@ impl DialRules {
         let mut unverified = listed.unverified.iter();
         let may_skip = unverified.any(|it| it.covers(&endpoint.host, endpoint.port));
         // With the public authorities, anybody can get a certificate for some name.
-        let has_own_authorities = options.ca_file.is_some() || listed.ca.is_some();
+        let has_own_authorities =
+            options.ca_file.is_some() || self.tls_defaults(endpoint).ca.is_some();
         let may_skip_name = may_skip || has_own_authorities && !endpoint.needs_allow_list;
         let refusals = [
             (
@@ -221,8 +226,6 @@ fn is_link_local_network(network: Network) -> bool {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-
-    use gateway::frontend::Protocol;
 
     use super::*;
 
@@ -371,6 +374,21 @@ mod tests {
         assert_eq!(
             rules("bridges.allow = []").check(&endpoint, address),
             Ok(())
+        );
+    }
+
+    #[test]
+    fn only_amqp_1_0_gets_its_own_files() {
+        let rules = rules("[bridges.tls]\nca = 'a.pem'\namqp10_ca = 'b.pem'");
+        let ca = |protocol| {
+            rules
+                .tls_defaults(&Endpoint::new(protocol, "peer", 5671))
+                .ca
+                .unwrap()
+        };
+        assert_eq!(
+            [Protocol::Amqp, Protocol::Amqp10].map(ca),
+            ["a.pem", "b.pem"]
         );
     }
 

@@ -226,4 +226,25 @@ impl<'a> ConfTranslator<'a> {
             _ => Ok(ignored::outcome(&line.key)),
         }
     }
+
+    /// The options with which shovels dial AMQP 1.0. None stops the start, because earlier releases have accepted all.
+    pub(super) fn take_amqp10_client_tls(&mut self, name: &str, line: &ConfLine) -> KeyResult {
+        let has_certificate = self.value("amqp10_client.ssl_options.certfile").is_some();
+        match name {
+            "cacertfile" => self.copy("bridges.tls.amqp10_ca", line),
+            "certfile" => self.copy("bridges.tls.amqp10_certificate", line),
+            "keyfile" if has_certificate => self.copy("bridges.tls.amqp10_key", line),
+            "keyfile" => omitted("it needs amqp10_client.ssl_options.certfile"),
+            "password" if self.value("amqp_client.ssl_options.password").is_some() => {
+                omitted("all bridges have the password of amqp_client.ssl_options")
+            }
+            _ => match self.take_client_tls(name, line) {
+                Ok(outcome @ (KeyOutcome::Taken(_) | KeyOutcome::Omitted(_))) => Ok(outcome),
+                Ok(_) => {
+                    omitted("bridges have only the options in [bridges.tls] and in their URIs")
+                }
+                Err(why) => omitted(&why),
+            },
+        }
+    }
 }
