@@ -6,27 +6,31 @@
 //! | content-type, content-encoding | `JMS_AMQP_ContentType`, `JMS_AMQP_ContentEncoding` | |
 //! | reply-to-group-id | `JMS_AMQP_ReplyToGroupID` | |
 //!
-//! The table also applies in reverse. Only annotations with a simple value are converted.
+//! The table also applies in reverse. Only annotations with a simple value are converted. JMS clients also get those of
+//! the footer, as `JMS_AMQP_FT_NAME`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use amqp10::{Amqp10MessageHead, Map, Message};
+use amqp10::{Amqp10MessageHead, Map, Message, Value};
 use broker::record::Record;
 use broker::streams::FILTER_VALUE;
 
 use super::from_amqp10::simple_value;
 use super::to_amqp::DROPPED;
-use super::{PortableMessage, PortableValue};
+use super::{PortableBody, PortableMessage, PortableValue};
 use crate::amqp10::annotations::{CC, is_vouched_annotation};
 
 const JMS_PREFIX: &str = "JMS_AMQP_";
 const JMS_ANNOTATION: &str = "JMS_AMQP_MA_";
+const JMS_FOOTER: &str = "JMS_AMQP_FT_";
 const JMS_CONTENT_TYPE: &str = "JMS_AMQP_ContentType";
 const JMS_CONTENT_ENCODING: &str = "JMS_AMQP_ContentEncoding";
 const JMS_REPLY_TO_GROUP: &str = "JMS_AMQP_ReplyToGroupID";
 /// Further annotations are not converted.
 const ANNOTATIONS_MAX: usize = 1024;
+/// A section with a UUID, whose descriptor is a symbol.
+const SCALAR_BYTES_MAX: usize = 40;
 
 type Members<'a> = Vec<(Cow<'a, str>, PortableValue<'a>)>;
 
@@ -66,6 +70,11 @@ pub(super) fn for_jms<'a>(message: &Message<'a>, portable: &PortableMessage<'a>)
     for (name, value) in own_annotations(message.message_annotations) {
         members.push(([JMS_ANNOTATION, name].concat().into(), value));
     }
+    for (name, value) in message.footer.iter().take(ANNOTATIONS_MAX) {
+        if let Some((name, value)) = name.as_str().zip(simple_value(value)) {
+            members.push(([JMS_FOOTER, name].concat().into(), value));
+        }
+    }
     members
 }
 
@@ -80,6 +89,20 @@ pub(super) fn add_for_mqtt<'a>(record: &Record<'a>, portable: &mut PortableMessa
     for (name, value) in added {
         portable.properties.push((name.into(), value));
     }
+}
+
+/// The body of an AMQP 1.0 record, if it is a number or another value that the common form has only in its encoding.
+pub(super) fn scalar_body<'a>(
+    record: &Record<'a>,
+    body: &PortableBody<'_>,
+) -> Option<PortableValue<'a>> {
+    if !matches!(body, PortableBody::Bytes(bytes) if (1..=SCALAR_BYTES_MAX).contains(&bytes.len()))
+    {
+        return None;
+    }
+    let value = Message::scan(record.native).ok()?.body.value().ok()??;
+    let value = simple_value(value).filter(|_| !matches!(value, Value::Described(_)));
+    value.filter(|it| !matches!(it, PortableValue::Bytes(_)))
 }
 
 /// What a message of another protocol has for those fields.

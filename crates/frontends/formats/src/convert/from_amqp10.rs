@@ -13,7 +13,7 @@
 //! | application properties | properties; `KEYS` is the keys |
 //! | a trace context among the annotations | properties |
 //!
-//! Other annotations and `reply-to-group-id` reach only some protocols: see `amqp10_extras`. Lost: the footer, `to` and
+//! Other annotations, the footer and `reply-to-group-id` reach only some protocols: see `amqp10_extras`. Lost: `to` and
 //! descriptors. Unsigned integers become the next wider signed type, UUIDs and the largest ulongs texts, and decimals
 //! bytes.
 

@@ -12,6 +12,7 @@
 //! | group, group sequence, keys | user properties `JMSXGroupID`, `JMSXGroupSeq`, `KEYS` |
 //! | texts, numbers, booleans; timestamps; null | user properties; in seconds; empty |
 //! | annotations of AMQP 1.0 | user properties |
+//! | a number or a boolean as the body of AMQP 1.0 | its text |
 //!
 //! The user property `x-troika-dropped` counts other properties, texts that MQTT cannot hold, and a reply address that
 //! is no topic. Lost: message id, kind, user, timestamp, priority and content encoding.
@@ -56,6 +57,9 @@ pub(crate) fn of_portable<'r>(
 ) -> MqttDelivery<'r> {
     if StoredLanguage::of(record) == StoredLanguage::Amqp10 {
         amqp10_extras::add_for_mqtt(record, &mut portable);
+        if let Some(value) = amqp10_extras::scalar_body(record, &portable.body) {
+            portable.body = PortableBody::Text(text_of(&value).into_owned().into());
+        }
     }
     let mut writer = MqttPropertiesWriter::default();
     let payload = writer.payload(
@@ -101,8 +105,7 @@ pub(crate) fn of_portable<'r>(
             (_, PortableValue::Bytes(_) | PortableValue::Map(_) | PortableValue::List(_)) => {
                 writer.dropped += 1;
             }
-            (_, PortableValue::Timestamp(at)) => writer.user(name, &(at.0 / 1000).to_string()),
-            _ => writer.user(name, &scalar_text(value)),
+            _ => writer.user(name, &text_of(value)),
         }
     }
     match reply_key.or_else(|| key_in(exchange, reply.as_ref()?)) {
@@ -118,6 +121,14 @@ pub(crate) fn of_portable<'r>(
         payload,
         expires: record.envelope.expires,
     }
+}
+
+/// As in RabbitMQ, a timestamp has seconds.
+fn text_of<'v>(value: &'v PortableValue<'_>) -> Cow<'v, str> {
+    if let PortableValue::Timestamp(at) = value {
+        return (at.0 / 1000).to_string().into();
+    }
+    scalar_text(value)
 }
 
 /// The key of a reply address, if it is one of this exchange.

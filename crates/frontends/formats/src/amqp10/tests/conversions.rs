@@ -414,3 +414,36 @@ fn annotations_are_the_user_properties_of_mqtt() {
     assert_eq!(annotations.get("x-own"), Some(Value::String("1")));
     assert_eq!(users(&copy.record()), ["x-own=1"]);
 }
+
+#[test]
+fn a_number_reaches_mqtt_as_its_text() {
+    for (value, payload) in [
+        (Value::Double(21.5), &b"21.5"[..]),
+        (Value::Uint(7), b"7"),
+        (Value::Bool(true), b"true"),
+        (Value::Binary(b"\x01"), b"\x01"),
+    ] {
+        let sent = SentSections {
+            body: &[(descriptor::AMQP_VALUE, value)],
+            ..SentSections::default()
+        };
+        let stored = sent.stored();
+        let delivery = MqttDelivery::of(&stored.record(), TopicMapping::Swap, "amq.topic");
+        assert_eq!(delivery.payload(), payload);
+    }
+}
+
+#[test]
+fn jms_clients_get_the_footer() {
+    let footer = encoded_map(&[("sum", Value::Int(7))], Value::Symbol);
+    let sent = SentSections {
+        body: &[
+            (descriptor::DATA, Value::Binary(b"x")),
+            (descriptor::FOOTER, Value::decode(&footer).unwrap()),
+        ],
+        ..SentSections::default()
+    };
+    let stored = sent.stored().through_openwire();
+    let expected = ("JMS_AMQP_FT_sum".into(), PortableValue::Int(7));
+    assert!(portable(&stored.record()).properties.contains(&expected));
+}
