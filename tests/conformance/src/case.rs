@@ -188,6 +188,8 @@ impl Case {
             ("mosquitto_tools", ScenarioNeed::MosquittoTools),
             ("otel_packages", ScenarioNeed::OpenTelemetry),
             ("rabbitmq_python", ScenarioNeed::RabbitmqPython),
+            ("home_assistant", ScenarioNeed::HomeAssistant),
+            ("node_red", ScenarioNeed::NodeRed),
             ("otel_jars", ScenarioNeed::Jars(OTEL_AGENT)),
             ("java_classes", ScenarioNeed::JavaClasses),
         ];

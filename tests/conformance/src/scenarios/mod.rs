@@ -562,6 +562,7 @@ fn by_subject() -> Vec<Case> {
     cases.extend(amqp10::cases());
     cases.extend(mqtt::PROGRAMS.iter().map(mqtt::MqttProgram::case));
     cases.push(mqtt::with_settings());
+    cases.extend(mqtt::applications());
     cases.extend(stream::cases());
     cases.extend(stomp::cases());
     cases.extend(stomp::differential_cases());

@@ -5,6 +5,7 @@
 
 use crate::case::ProgramLanguage::{self, Go, Java, Python};
 use crate::case::{Case, CaseKind, Program, ServerSetup};
+use crate::tier::Tier;
 use crate::toolchain::{MQTT_CLIENTS, ScenarioNeed};
 
 pub struct MqttProgram {
@@ -41,6 +42,19 @@ pub fn with_settings() -> Case {
         ],
         ..program(Python, "mqtt_settings", false).case()
     }
+}
+
+/// Whole applications, which take too long to install for CI.
+pub fn applications() -> [Case; 2] {
+    let needs: [(&'static str, &'static [ScenarioNeed]); 2] = [
+        ("home_assistant", &[ScenarioNeed::HomeAssistant]),
+        ("node_red", &[ScenarioNeed::NodeRed]),
+    ];
+    needs.map(|(name, needs)| Case {
+        needs,
+        tier: Tier::All,
+        ..program(Python, name, false).case()
+    })
 }
 
 const fn program(

@@ -101,6 +101,7 @@ fn every_client_has_the_patient_timeouts() {
 fn every_program_on_disk_is_run() {
     let mut run = BTreeSet::from([
         "scenario".to_string(),
+        "application".into(),
         "bridge_brokers".into(),
         "differential/client".into(),
         "differential/comparison".into(),

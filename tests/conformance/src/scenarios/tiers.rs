@@ -39,6 +39,25 @@ mod tests {
     use crate::io_threads::IoThreads;
     use crate::options::ConformanceOptions;
     use crate::run;
+    use crate::toolchain::ScenarioNeed::{HomeAssistant, NodeRed, RabbitmqPython};
+
+    fn is_slow_to_install(case: &Case) -> bool {
+        [HomeAssistant, NodeRed, RabbitmqPython]
+            .iter()
+            .any(|need| case.needs.contains(need))
+    }
+
+    #[test]
+    fn ci_installs_nothing_that_is_slow_to_install() {
+        assert!(!chosen(&["--ci"]).iter().any(is_slow_to_install));
+        assert_eq!(
+            chosen(&["--all"])
+                .into_iter()
+                .filter(is_slow_to_install)
+                .count(),
+            3
+        );
+    }
 
     fn chosen(words: &[&str]) -> Vec<Case> {
         let options = ConformanceOptions::parse(words.iter().map(|word| word.to_string()));
@@ -83,12 +102,7 @@ mod tests {
         for case in chosen(&["--all"])
             .iter()
             .filter(|case| case.suite().is_none())
-            // Its client takes too long to install.
-            .filter(|case| {
-                !case
-                    .needs
-                    .contains(&crate::toolchain::ScenarioNeed::RabbitmqPython)
-            })
+            .filter(|case| !is_slow_to_install(case))
         {
             assert!(in_ci.contains(&without_versions(case)), "{}", case.name);
         }

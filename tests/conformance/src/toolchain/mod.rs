@@ -146,6 +146,10 @@ pub enum ScenarioNeed {
     OpenTelemetry,
     /// RabbitMQ's AMQP 1.0 client for Python. Its installation compiles Proton, which takes a minute.
     RabbitmqPython,
+    /// The Python packages of Home Assistant.
+    HomeAssistant,
+    /// A directory whose `node_modules` has Node-RED.
+    NodeRed,
     /// The Python package that reads YAML.
     Yaml,
     /// A directory with `node_modules`.
@@ -229,10 +233,11 @@ impl ScenarioNeed {
             | ScenarioNeed::Ansible
             | ScenarioNeed::OpenTelemetry
             | ScenarioNeed::RabbitmqPython
+            | ScenarioNeed::HomeAssistant
             | ScenarioNeed::Yaml => {
                 vec![system::PYTHON]
             }
-            ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
+            ScenarioNeed::NodePackages | ScenarioNeed::NodeRed => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms
             | ScenarioNeed::RecentGo
             | ScenarioNeed::RecentGoPrograms(_) => {
@@ -269,6 +274,10 @@ impl ScenarioNeed {
             ScenarioNeed::Ansible => ansible()?,
             ScenarioNeed::OpenTelemetry => python_packages("otel", &OPENTELEMETRY)?,
             ScenarioNeed::RabbitmqPython => python_packages("rabbitmq-amqp10", &RABBITMQ_PYTHON)?,
+            ScenarioNeed::HomeAssistant => {
+                home_assistant(&ours.join("home-assistant/requirements.txt"))?
+            }
+            ScenarioNeed::NodeRed => node_packages("node-red", &ours.join("node-red"))?,
             ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"])?,
             ScenarioNeed::NodePackages => node_packages("node", &ours.join("node"))?,
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go"), "")?,
@@ -392,6 +401,24 @@ fn ansible() -> Result<PathBuf, String> {
         let mut unpack = Command::new(interpreter);
         quiet(unpack.args(["-c", UNPACK_COLLECTION]).current_dir(into))
     })
+}
+
+/// The file names every package that it needs, with its version.
+fn home_assistant(requirements: &Path) -> Result<PathBuf, PrerequisiteError> {
+    let (interpreter, version) = python_interpreter()?;
+    if !["cpython-311", "cpython-312"].contains(&version.trim()) {
+        let reason = "this version of Home Assistant needs Python 3.11 or 3.12";
+        return Err(PrerequisiteError::obstacle(
+            reason,
+            "install it, and put it first in PATH",
+        ));
+    }
+    let text = read(requirements)?;
+    let packages = Vec::from_iter(text.lines().filter(|line| !line.starts_with('#')));
+    // It loads few of its thousands of modules, so they are not compiled.
+    let words = ["install", "--no-deps", "--no-compile", "--target"];
+    let entry = CacheEntry::foreign("home-assistant", (&packages, interpreter, version));
+    Ok(entry.fill(|into| pip(&words, into, &packages))?)
 }
 
 /// Installs what the lock file in `source` names.
