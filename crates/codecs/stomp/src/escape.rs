@@ -17,7 +17,8 @@ pub(crate) fn unescape(bytes: &[u8], version: StompVersion) -> Cow<'_, str> {
     if version == StompVersion::V1_0 {
         return String::from_utf8_lossy(bytes.trim_ascii());
     }
-    let text = String::from_utf8_lossy(bytes);
+    // For valid text, `from_utf8` is several times faster.
+    let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
     if !bytes.contains(&b'\\') {
         return text;
     }
@@ -46,9 +47,23 @@ pub(crate) enum StompHeaderPart {
     Value,
 }
 
+/// By byte: whether some version escapes or replaces it.
+static IS_SPECIAL: [bool; 256] = {
+    let mut table = [false; 256];
+    table[0] = true;
+    table[b'\n' as usize] = true;
+    table[b'\r' as usize] = true;
+    table[b':' as usize] = true;
+    table[b'\\' as usize] = true;
+    table
+};
+
 pub(crate) fn escape(text: &str, part: StompHeaderPart, version: StompVersion, out: &mut Vec<u8>) {
     let has_escapes = version != StompVersion::V1_0;
-    let is_special = |byte: &u8| matches!(byte, b'\n' | b'\r' | b':' | b'\\' | 0);
+    let is_special = |byte: &u8| IS_SPECIAL[usize::from(*byte)];
+    if !text.as_bytes().iter().any(is_special) {
+        return out.extend_from_slice(text.as_bytes());
+    }
     for run in text.as_bytes().split_inclusive(is_special) {
         let Some((last, plain)) = run.split_last() else {
             continue;
