@@ -109,11 +109,12 @@ class Rabbitmq(Broker):
 
     def start(self):
         at = self.folder
-        (at / "plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].")
+        (at / "plugins").write_text("[rabbitmq_management,rabbitmq_prometheus,rabbitmq_stomp].")
         (at / "rabbitmq.conf").write_text(
             f"log.file.level = warning\nmax_message_size = {MESSAGE_BYTES_MAX}\nlisteners.ssl.default = 5671\n"
             f"ssl_options.certfile = {at}/cert\nssl_options.keyfile = {at}/key\nssl_options.verify = verify_none\n"
             "tcp_listen_options.backlog = 4096\ntcp_listen_options.nodelay = true\n"
+            f"stomp.max_frame_size = {MESSAGE_BYTES_MAX}\n"
         )
         env = {
             "HOME": at,
