@@ -235,6 +235,8 @@ impl AmqpConnection {
         // Send confirms that precede the error before it.
         self.finish(scope);
         let text = error.code.text(&error.text(&self.vhost));
+        let connections = &mut scope.cx.connections;
+        connections.log_refusal(self.session, format_args!("{text}"));
         let (reply_code, reply_text) = (error.code.code(), text.as_str());
         let close = Method::ChannelClose {
             reply_code,

@@ -55,6 +55,9 @@ impl Amqp10Scope<'_, '_> {
             .count_error(self.client.session, error.limit.as_deref());
         let vhost = self.client.vhost.clone();
         error.on_wire(&vhost, self.client.frame_bytes_max, |error| {
+            let (session, text) = (self.client.session, error.description.unwrap_or_default());
+            let connections = &mut self.cx.connections;
+            connections.log_refusal(session, format_args!("{}: {text}", error.condition.0));
             self.send(channel, &frame(error))
         });
     }

@@ -445,6 +445,8 @@ impl MqttConnection {
                     return Err(MqttFault::clone(fault));
                 }
                 scope.cx.count_error(self.session, fault.limit.as_deref());
+                let connections = &mut scope.cx.connections;
+                connections.log_refusal(self.session, format_args!("PUBLISH: {}", fault.text));
                 ack.reason = fault.reason;
                 let text =
                     (self.terms.wants_problems).then_some(MqttProperty::ReasonString(&fault.text));

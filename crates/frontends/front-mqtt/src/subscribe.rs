@@ -238,6 +238,8 @@ impl MqttConnection {
                     scope.cx.count_error(self.session, fault.limit.as_deref());
                     pending.reasons.push(fault.reason.0);
                     if pending.refusal.is_none() {
+                        let (connections, text) = (&mut scope.cx.connections, &fault.text);
+                        connections.log_refusal(self.session, format_args!("SUBSCRIBE: {text}"));
                         self.audit(&queue, filter, &fault, scope);
                         pending.refusal = Some(fault);
                     }

@@ -158,8 +158,14 @@ impl StreamConnection {
         response: StreamResponse<'_>,
         scope: &mut StreamScope<'_, '_>,
     ) {
-        if !response.code().is_ok() {
-            scope.shared.counters.count_error(response.code().0);
+        let code = response.code();
+        if !code.is_ok() {
+            scope.shared.counters.count_error(code.0);
+            // Clients get these two codes at every start.
+            if code != StreamCode::NO_OFFSET && code != StreamCode::STREAM_EXISTS {
+                let (connections, key) = (&mut scope.cx.connections, response.key());
+                connections.log_refusal(self.session, format_args!("{key:?}: {}", code.text()));
+            }
         }
         self.send(&StreamFrame::Response(correlation, response), scope);
     }

@@ -5,8 +5,18 @@ use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::process::Command;
 
+use amqp::{Method, TableRef};
+use openwire::{ConsumerInfo, Destination, OpenwireCommand};
+use remoting::client::RemotingClient;
+use remoting::{RequestCode, Version};
+use stream::StreamRequest;
+
+use crate::access::{amqp_with, openwire_with};
+use crate::amqp10_clients::client::{BlockingAmqp10, password};
 use crate::control::{done, fails};
+use crate::mqtt_objects::device::MqttDevice;
 use crate::server::OperatorServer;
+use crate::stream_objects::client::BlockingStream;
 use crate::waiting::dial;
 
 #[test]
@@ -87,6 +97,100 @@ fn refused_logins_are_logged_with_address_and_protocol() {
         server.says(reason);
     }
     server.process.end();
+}
+
+/// Waits for the line about a refused request of this protocol, and checks its reason.
+fn assert_refusal(server: &OperatorServer, protocol: &str, reason: &str) {
+    let start = format!("{protocol} request refused address=127.0.0.1:");
+    server.says(reason);
+    let log = server.log();
+    let mut lines = log.lines().filter(|line| line.contains(&start));
+    assert!(lines.any(|line| line.contains(reason)), "{log}");
+}
+
+#[test]
+fn refused_requests_are_logged_in_all_protocols() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--mqtt-port", "0", "--stream-port", "0"];
+    let mut server = OperatorServer::start(dir.path(), "log", &flags);
+    let ready = server.line();
+
+    // After a restart, collectd declares the name that the server gave it, and hides the error.
+    let declare = Method::QueueDeclare {
+        queue: "amq.gen-old",
+        passive: false,
+        durable: false,
+        exclusive: false,
+        auto_delete: true,
+        nowait: false,
+        arguments: TableRef::EMPTY,
+    };
+    assert!(!amqp_with(listens(&ready, "amqp"), ["guest"; 2], &declare));
+    assert_refusal(&server, "AMQP", "'amq.gen-old' contains reserved prefix");
+
+    let socket = dial(listens(&ready, "amqp"));
+    let mut client = BlockingAmqp10::log_in(socket, password("guest", "guest")).unwrap();
+    client.refused_receiver("/queues/missing");
+    assert_refusal(&server, "AMQP 1.0", "amqp:not-found: no queue 'missing'");
+
+    let at = listens(&ready, "openwire");
+    assert!(!openwire_with(at, ["admin"; 2], |sender| {
+        vec![OpenwireCommand::ConsumerInfo(ConsumerInfo {
+            consumer_id: Some(sender.consumer_id(1)),
+            destination: Some(Destination::queue("q")),
+            selector: Some("colour = = 1".into()),
+            ..ConsumerInfo::default()
+        })]
+    }));
+    assert_refusal(&server, "OpenWire", "colour = = 1");
+
+    let mut device = MqttDevice::connect(dir.path(), "device");
+    device.subscribe(&"a/".repeat(1000), mqtt::Qos::AtLeastOnce);
+    assert_refusal(&server, "MQTT", "SUBSCRIBE: a filter may have");
+
+    let mut client = BlockingStream::guest(dir.path(), "reader");
+    let code = client.ask(StreamRequest::Delete { stream: "missing" });
+    assert!(!code.is_ok());
+    assert_refusal(&server, "Stream", "Delete: stream does not exist");
+
+    let (mut socket, mut out) = (dial(listens(&ready, "remoting")), Vec::new());
+    let mut client = RemotingClient::new(Version::V5_3_3);
+    let fields = [
+        ("a", "producers"),
+        ("b", "SCHEDULE_TOPIC_XXXX"),
+        ("c", "TBW102"),
+        ("d", "4"),
+        ("e", "0"),
+        ("f", "0"),
+        ("g", "1600000000000"),
+        ("h", "0"),
+    ];
+    client.request_fields(RequestCode::SendMessageV2, &fields, b"x", &mut out);
+    socket.write_all(&out).unwrap();
+    assert_refusal(&server, "RocketMQ", "SCHEDULE_TOPIC_XXXX");
+    server.process.end();
+}
+
+#[test]
+fn refused_stomp_frames_are_logged_at_a_limited_rate() {
+    for dialect in ["activemq", "rabbitmq"] {
+        let dir = tempfile::tempdir().unwrap();
+        let configuration = format!("listeners.stomp_dialect = {dialect:?}");
+        fs::write(dir.path().join("stomp.toml"), configuration).unwrap();
+        let flags = ["--config", "stomp.toml", "--stomp-port", "0"];
+        let mut server = OperatorServer::start(dir.path(), "log", &flags);
+        let mut socket = dial(listens(&server.line(), "stomp"));
+        let connect = "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\0";
+        let refused = "COMMIT\ntransaction:missing\n\n\0".repeat(200);
+        write!(socket, "{connect}{refused}DISCONNECT\n\n\0").unwrap();
+        let mut answers = String::new();
+        socket.read_to_string(&mut answers).unwrap();
+        assert_eq!(answers.matches("ERROR\n").count(), 200, "{answers}");
+        server.process.end();
+        assert_refusal(&server, "STOMP", "missing");
+        let lines = server.log().matches("request refused").count();
+        assert!(lines < 100, "{dialect}: {lines} lines");
+    }
 }
 
 #[test]

@@ -72,6 +72,8 @@ impl StompAdapter {
     ) {
         match error {
             AdapterError::Frame(message, detail) if !is_final => {
+                let connections = &mut scope.cx.connections;
+                connections.log_refusal(conn.session, format_args!("{message}: {detail}"));
                 let receipt = self.receipt.take();
                 let named = receipt.as_deref().map(|id| ("receipt-id", id));
                 self.write_error(message, &detail, named, conn, scope);

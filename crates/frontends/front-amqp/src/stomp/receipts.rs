@@ -91,6 +91,8 @@ impl StompAdapter {
                 self.write_receipt(&id, conn, scope);
             } else {
                 let detail = "The server has refused the message: a queue or the disk is full";
+                let connections = &mut scope.cx.connections;
+                connections.log_refusal(conn.session, format_args!("{detail}"));
                 let named = Some(("receipt-id", &*id));
                 self.write_error("Message rejected", detail, named, conn, scope);
             }

@@ -117,6 +117,8 @@ impl StompConnection {
             scope
                 .cx
                 .count_error(scope.session, failure.limit.as_deref());
+            let connections = &mut scope.cx.connections;
+            connections.log_refusal(scope.session, format_args!("{}", failure.message));
             scope.send_error(&failure.message, receipt);
             CommandProgress::Done
         })

@@ -83,6 +83,8 @@ impl OpenwireScope<'_, '_> {
             peer.forget_unanswered(base.command_id);
         }
         self.cx.count_error(self.session, failure.limit.as_deref());
+        let connections = &mut self.cx.connections;
+        connections.log_refusal(self.session, format_args!("{}", failure.message));
         let throwable = failure.throwable();
         self.send(&if base.response_required {
             OpenwireCommand::ExceptionResponse(ExceptionResponse::to(base.command_id, throwable))

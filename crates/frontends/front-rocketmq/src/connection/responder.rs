@@ -71,8 +71,25 @@ impl Responder {
         self.write(self.prefix(ResponseCode::Success), cx, |it| it.finish());
     }
 
-    pub fn refuse(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
+    /// Counts and logs an error. Healthy clients get the other codes regularly, for example for a retry topic
+    /// that does not exist yet.
+    pub fn record_error(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
         cx.count_error(self.session, refused.limit.as_deref());
+        if matches!(
+            refused.code,
+            ResponseCode::NoPermission
+                | ResponseCode::MessageIllegal
+                | ResponseCode::SubscriptionGroupNotExist
+                | ResponseCode::SubscriptionParseFailed
+                | ResponseCode::RequestCodeNotSupported
+        ) {
+            let connections = &mut cx.connections;
+            connections.log_refusal(self.session, format_args!("{}", refused.remark));
+        }
+    }
+
+    pub fn refuse(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
+        self.record_error(refused, cx);
         if !self.oneway {
             let out = cx.connections.out(self.session);
             let prefix = self.prefix(refused.code);

@@ -456,6 +456,6 @@ fn selection(
 /// Refuses a pull, with the header fields that every response needs.
 fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
     let header = PullMessageResponse::default();
-    cx.count_error(responder.session, refused.limit.as_deref());
+    responder.record_error(refused, cx);
     responder.fields_under(refused.code, Some(&refused.remark), &header, cx);
 }

@@ -1,5 +1,6 @@
 //! What a front end may do with its connections, whose sockets belong to the server.
 
+use std::fmt;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
@@ -85,6 +86,9 @@ pub trait Connections {
     fn set_client(&mut self, _session: SessionId, _user: &User, _client: &str) {}
     /// Sets why the connection ends, for the operator's log. The first reason counts.
     fn set_end_reason(&mut self, _session: SessionId, _reason: &str) {}
+    /// Logs an error that leaves the connection open, because many programs hide it. `reason` is formatted only if
+    /// the line is written.
+    fn log_refusal(&mut self, _session: SessionId, _reason: fmt::Arguments<'_>) {}
     /// Reports a change that the front end has refused, for the audit log.
     fn change_refused(&mut self, _session: SessionId, _change: RefusedChange) {}
     /// Who the client is according to its TLS certificate.

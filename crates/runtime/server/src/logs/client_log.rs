@@ -1,8 +1,10 @@
-//! Log lines about clients: one when a client has authenticated, one when its connection ends.
+//! Log lines about clients: one when a client has authenticated, one for each refused request, and one when its
+//! connection ends.
 //!
 //! Thousands of short or broken connections must not fill the log, so the lines are rate-limited
-//! and suppressed ones are counted. If the first line of a client was suppressed, so is the second.
+//! and suppressed ones are counted. If the line about a client's login was suppressed, so is that about its end.
 
+use std::fmt;
 use std::time::Instant;
 
 use broker::id::Millis;
@@ -11,10 +13,12 @@ use gateway::frontend::{CLOSED_BY_CLIENT, Peer, Protocol};
 
 use crate::logs::throttle::SourceThrottle;
 
-/// Lines of each kind and source in one window of the throttle: ten a second.
+/// Lines about logins, and about ends, of each source in one window of the throttle: ten a second.
 const LINES_MAX: u32 = 100;
 /// Characters of a name or a reason that are logged: a peer can make them as long as its frames.
 const SHOWN_MAX: usize = 128;
+/// Bytes of a refusal that are logged. Its text often quotes several names before it gives the cause.
+const REFUSAL_BYTES_MAX: usize = 400;
 
 /// A client that has logged in.
 pub struct KnownClient {
@@ -31,6 +35,7 @@ pub struct KnownClient {
 /// Writes the log lines.
 pub(crate) struct ClientLog {
     connected: SourceThrottle,
+    refused: SourceThrottle,
     disconnected: SourceThrottle,
 }
 
@@ -38,6 +43,7 @@ impl Default for ClientLog {
     fn default() -> ClientLog {
         ClientLog {
             connected: SourceThrottle::new(LINES_MAX),
+            refused: SourceThrottle::default(),
             disconnected: SourceThrottle::new(LINES_MAX),
         }
     }
@@ -68,6 +74,28 @@ impl ClientLog {
             end_reason: None,
             is_logged: line.is_some(),
         }
+    }
+
+    /// An error that ends the connection is left to the line about the end.
+    pub fn refused(
+        &self,
+        now: Millis,
+        protocol: Protocol,
+        peer: &Peer,
+        known: &KnownClient,
+        reason: fmt::Arguments<'_>,
+    ) {
+        if known.end_reason.is_some() {
+            return;
+        }
+        let Some(suppressed) = self.refused.next_line(now, peer).map(nonzero) else {
+            return;
+        };
+        let text = reason.to_string();
+        let reason = &text[..text.floor_char_boundary(REFUSAL_BYTES_MAX)];
+        let (user, client) = (known.user(), known.name());
+        let (protocol, address) = (protocol.name(), peer.remote);
+        tracing::info!(%address, user, client, reason, suppressed, "{protocol} request refused");
     }
 
     pub fn disconnected(&self, now: Millis, protocol: Protocol, peer: &Peer, known: &KnownClient) {

@@ -102,6 +102,15 @@ impl<S: Read + Write> BlockingAmqp10<S> {
         self.wait_for("Delivery").unwrap()
     }
 
+    /// Attaches a receiver, and waits until the server detaches it.
+    pub fn refused_receiver(&mut self, address: &str) {
+        let session = self.client.begin(&mut self.out).unwrap();
+        self.client
+            .attach_receiver(session, "in", address, &mut self.out)
+            .unwrap();
+        self.wait_for("Detached").unwrap();
+    }
+
     /// Sends a message on the link `out`, and receives it on the link `in`. It stays unsettled.
     pub fn send_and_receive(&mut self, queue: &str) {
         let address = format!("/queue/{queue}");

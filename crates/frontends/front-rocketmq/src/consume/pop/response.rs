@@ -235,6 +235,6 @@ pub(super) fn deleted(code: ResponseCode) -> RocketmqError {
 /// Refuses a request, with the header fields that clients decode before they check the code.
 pub(super) fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
     let header = PopMessageResponse::default();
-    cx.count_error(responder.session, refused.limit.as_deref());
+    responder.record_error(refused, cx);
     responder.fields_under(refused.code, Some(&refused.remark), &header, cx);
 }

@@ -1,5 +1,6 @@
 //! What the front ends and the event loop may do with the connections of the table.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -161,6 +162,17 @@ impl Connections for ConnectionTable {
             && let Some(client) = &mut connection.client
         {
             client.set_end_reason(reason);
+        }
+    }
+
+    fn log_refusal(&mut self, session: SessionId, reason: fmt::Arguments<'_>) {
+        if let Some(protocol) = Protocol::of(session)
+            && let Some(slot) = self.find(session)
+            && let Some(connection) = &self.slots[slot.0 as usize].connection
+            && let Some(client) = &connection.client
+        {
+            let log = &self.client_log;
+            log.refused(self.now, protocol, &connection.peer, client, reason);
         }
     }
 
