@@ -137,6 +137,7 @@ impl MqttConnection {
                 .share_consumers
                 .remove(&(feed.queue, self.session));
         }
+        self.drop_deferred(scope);
         (self.hello, self.feeds, self.incoming, self.outgoing) = Default::default();
         self.set_timer(scope);
         scope.shared.bindings.forget(self.session);

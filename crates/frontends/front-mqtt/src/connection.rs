@@ -14,6 +14,7 @@ use gateway::guard::Rights;
 use gateway::shell::{Input, InputGate, coarse};
 use mqtt::{MqttDecoder, MqttMalformed, MqttPacket, MqttReason, MqttVersion};
 
+use crate::deferred::{DeferredMessages, PacketVerdict};
 use crate::directory::MqttClientKey;
 use crate::fault::MqttFault;
 use crate::feeds::MqttFeeds;
@@ -52,6 +53,7 @@ pub(crate) struct MqttConnection {
     /// The last packet has more filters, so it is not consumed yet.
     pub has_further_slice: bool,
     pub incoming: MqttIncoming,
+    pub deferred: Option<Box<DeferredMessages>>,
     pub outgoing: MqttOutgoing,
     pub feeds: MqttFeeds,
     pub counters: ClientCounters,
@@ -102,6 +104,7 @@ impl MqttConnection {
             earlier_slices: None,
             has_further_slice: false,
             incoming: MqttIncoming::default(),
+            deferred: None,
             outgoing: MqttOutgoing::default(),
             feeds: MqttFeeds::default(),
             counters: ClientCounters::default(),
@@ -209,9 +212,15 @@ impl MqttConnection {
                 self.awaits_alarm = true;
                 break;
             }
-            if self.rights.is_asked() && self.packet_must_wait(&packet, scope) {
-                self.awaits_rights = true;
-                break;
+            if self.rights.is_asked() {
+                match self.decide_packet(&packet, scope)? {
+                    PacketVerdict::Take => {}
+                    PacketVerdict::Wait => break,
+                    PacketVerdict::Deferred => {
+                        at += size;
+                        continue;
+                    }
+                }
             }
             if scope.shared.wills.may_precede()
                 && let MqttPacket::Publish(message) = &packet
@@ -275,7 +284,7 @@ impl MqttConnection {
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
         match packet {
-            MqttPacket::Publish(publish) => self.publish(publish, scope),
+            MqttPacket::Publish(publish) => self.take_publish(publish, Self::store, scope),
             MqttPacket::PubAck(ack) => self.acknowledged(ack, scope),
             MqttPacket::PubRec(ack) => self.delivery_received(ack, scope),
             MqttPacket::PubRel(ack) => self.release(ack.id, scope),
@@ -306,6 +315,7 @@ impl MqttConnection {
                     || self.awaits_alarm
                     || self.awaits_rights
                     || self.incoming.is_full()
+                    || self.deferred.as_ref().is_some_and(|it| it.holds_input)
             }
             MqttPhase::Authenticating | MqttPhase::Queued | MqttPhase::Opening => true,
             MqttPhase::Greeting | MqttPhase::Ending | MqttPhase::Ended => false,
@@ -441,7 +451,12 @@ impl MqttConnection {
     pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
         let limits = self.silence_limit(scope).into_iter();
         let statistics = self.statistics.as_ref().map(|it| it.due);
-        let at = limits.chain(self.feeds.pace_check).chain(statistics).min();
+        let deferred = self.deferred.as_ref().and_then(|it| it.due);
+        let at = limits
+            .chain(self.feeds.pace_check)
+            .chain(statistics)
+            .chain(deferred)
+            .min();
         self.timer = at.map(coarse);
     }
 
@@ -465,6 +480,9 @@ impl MqttConnection {
         }
         if let Some(watch) = self.statistics.take_if(|it| it.due <= now) {
             self.send_statistics(watch, scope);
+        }
+        if self.deferred.as_ref().is_some_and(|it| it.due.is_some()) {
+            self.publish_deferred(scope)?;
         }
         self.set_timer(scope);
         Ok(())

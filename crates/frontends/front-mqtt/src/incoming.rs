@@ -62,6 +62,16 @@ enum MqttAnswerKind {
     Comp,
 }
 
+impl MqttAnswer {
+    #[inline]
+    fn follow(&mut self, outcome: &RoutingOutcome) {
+        self.is_ready = !outcome.is_submitted;
+        if !outcome.has_route {
+            self.reason = MqttReason::NO_MATCHING_SUBSCRIBERS;
+        }
+    }
+}
+
 impl MqttIncoming {
     /// Whether the next packets must wait for answers of the broker.
     #[inline]
@@ -156,10 +166,17 @@ impl MqttIncoming {
 }
 
 impl MqttConnection {
+    /// `store` gets the message with its topic, and the number of its answer.
     #[inline]
-    pub fn publish(
+    pub fn take_publish(
         &mut self,
         sent: &MqttPublish<'_>,
+        store: impl FnOnce(
+            &mut Self,
+            &MqttPublish<'_>,
+            u64,
+            &mut MqttScope<'_, '_>,
+        ) -> Result<RoutingOutcome, MqttFault>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
         let settings = &scope.shared.settings;
@@ -179,9 +196,10 @@ impl MqttConnection {
             retain: sent.retain && settings.mqtt.retain_available,
             ..*sent
         };
+        let number = self.incoming.next_number();
         let kind = match publish.qos {
             Qos::AtMostOnce => {
-                let stored = self.store(&publish, scope);
+                let stored = store(self, &publish, number, scope);
                 return stored
                     .or_else(|fault| self.excuse(publish.topic, fault, scope))
                     .map(drop)
@@ -199,14 +217,32 @@ impl MqttConnection {
                 MqttAnswerKind::Rec
             }
         };
-        let (number, stored) = (self.incoming.next_number(), self.store(&publish, scope));
+        let stored = store(self, &publish, number, scope);
         let stored = stored.or_else(|fault| self.excuse(publish.topic, fault, scope));
         let answer = self.incoming.push(kind, publish.id, MqttReason::SUCCESS);
         match stored {
+            Ok(outcome) => answer.follow(&outcome),
+            Err(fault) => self.refuse_publish(number, fault, scope),
+        }
+        self.send_answers(scope)
+    }
+
+    /// Stores a message that was [set aside](crate::deferred), and whose answer has waited since.
+    pub fn store_deferred(
+        &mut self,
+        publish: &MqttPublish<'_>,
+        number: u64,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> Result<(), MqttFault> {
+        let stored = self.store(publish, number, scope);
+        let stored = stored.or_else(|fault| self.excuse(publish.topic, fault, scope));
+        if publish.qos == Qos::AtMostOnce {
+            return (stored.map(drop)).or_else(|fault| self.drop_publish(fault, scope));
+        }
+        match stored {
             Ok(outcome) => {
-                answer.is_ready = !outcome.is_submitted;
-                if !outcome.has_route {
-                    answer.reason = MqttReason::NO_MATCHING_SUBSCRIBERS;
+                if let Some(answer) = self.incoming.answer(number) {
+                    answer.follow(&outcome);
                 }
             }
             Err(fault) => self.refuse_publish(number, fault, scope),
@@ -241,9 +277,10 @@ impl MqttConnection {
     }
 
     #[inline]
-    fn store(
+    pub fn store(
         &mut self,
         publish: &MqttPublish<'_>,
+        number: u64,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<RoutingOutcome, MqttFault> {
         check_message(publish)?;
@@ -266,7 +303,7 @@ impl MqttConnection {
             }),
             ..PublishExtras::default()
         });
-        let token = MqttToken::Publish(self.incoming.next_number());
+        let token = MqttToken::Publish(number);
         let message = PermittedPublish {
             publish,
             key,

@@ -9,8 +9,8 @@
 //! CONNECT reads them, so a session without a connection costs nothing here, and a new lead rebuilds only the `wills`
 //! and the members of the shared subscriptions (`groups`). `docs/decisions/mqtt.md` has the reasons.
 //!
-//! PUBLISH and its acknowledgements never wait. CONNECT, SUBSCRIBE and UNSUBSCRIBE wait for the broker, and so does the
-//! rest of the connection's input.
+//! PUBLISH and its acknowledgements never wait for the broker. CONNECT, SUBSCRIBE and UNSUBSCRIBE do, and so does the
+//! rest of the connection's input. A PUBLISH that a failing login backend has not decided is `deferred`.
 //!
 //! # Invariants
 //!
@@ -30,6 +30,7 @@ mod census;
 mod closing;
 mod connection;
 mod declined;
+mod deferred;
 mod deliver;
 mod directory;
 mod fault;

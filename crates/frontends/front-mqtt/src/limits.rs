@@ -13,6 +13,8 @@ pub(crate) const FILTER_SLICE: usize = 512;
 pub(crate) const ANSWERS_MAX: usize = 16_384;
 /// The same with more unfinished messages of QoS 2 than this, because the refusal of one searches the later answers.
 pub(crate) const QOS_2_ANSWERS_MAX: usize = 1024;
+/// A connection is not read once this much of its messages waits for a login backend that fails.
+pub(crate) const DEFERRED_BYTES_MAX: usize = 1 << 20;
 /// Unacknowledged deliveries. Twice as many, and one for each shared subscription, need a packet identifier.
 pub(crate) const WINDOW_MAX: u16 = 16_384;
 /// The packets of one message for different subscription identifiers. The last has all further identifiers. Each may

@@ -59,6 +59,15 @@ impl MqttConnection {
         })
     }
 
+    /// For a message that is set aside. It holds no input.
+    pub fn deferred_must_wait(&self, topic: &str, scope: &mut MqttScope<'_, '_>) -> bool {
+        let (cx, shared) = (&*scope.cx, &mut *scope.shared);
+        let key = shared.mapping.key(topic, &mut shared.key);
+        self.rights.news_must_wait(cx, |_| {
+            let _ = self.rights.permit_mqtt_publish(key, cx);
+        })
+    }
+
     /// For all that decides whether a client is let in, so that a refused one ends no other connection.
     pub fn login_must_wait(
         &self,

@@ -24,11 +24,17 @@ impl MqttConnection {
         match signal {
             Signal::ShowedLife => self.count_input(scope.cx.steady_now()),
             Signal::LoginFinished(result) => self.login_finished(result, scope)?,
-            Signal::RightsDecided => self.rights_decided(scope)?,
+            Signal::RightsDecided => {
+                self.publish_deferred(scope)?;
+                self.rights_decided(scope)?;
+            }
             Signal::RightsChanged => self.review_rights(scope)?,
             Signal::Timer => self.on_timer(scope)?,
             Signal::BatchEnd => self.finish(scope)?,
-            Signal::Unblocked => self.awaits_alarm = false,
+            Signal::Unblocked => {
+                self.awaits_alarm = false;
+                self.publish_deferred(scope)?;
+            }
             Signal::Close(reason) => return Err(self.prepare_close(reason, scope)),
             Signal::Closed => self.socket_closed(scope),
         }
@@ -70,7 +76,7 @@ impl Connection for MqttConnection {
     fn buffered_bytes(&self) -> BufferedBytes {
         BufferedBytes {
             unfinished: 0,
-            kept: self.incoming.answer_bytes(),
+            kept: self.incoming.answer_bytes() + self.deferred.as_ref().map_or(0, |it| it.bytes),
         }
     }
 

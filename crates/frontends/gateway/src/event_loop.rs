@@ -56,7 +56,7 @@ use crate::frontend::{
     Alarms, Context, DiskUsage, Frontend, Peer, ProcessMemory, UNAUTHENTICATED_BYTES_MAX,
 };
 use crate::frontends::Frontends;
-use crate::guard::{Decisions, GuardedCommands, UNDECIDED, WaitEnd};
+use crate::guard::{Decisions, GuardedCommands, WaitEnd};
 use crate::input_shares::InputShares;
 use crate::input_turns::WaitingInput;
 use crate::internal_event::{InternalEvent, RecordReaders};
@@ -418,8 +418,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// A connection waits no longer for decisions. Its input follows in the next turn.
     fn end_wait(&mut self, session: SessionId, end: WaitEnd) {
-        if end == WaitEnd::Close {
-            self.with_frontend(session, |it, cx| it.disconnect(session, UNDECIDED, cx));
+        if let WaitEnd::Close(reason) = end {
+            self.with_frontend(session, |it, cx| it.dismiss(session, reason, cx));
         }
         // News holds no input, so it does not excuse the silence of a client.
         let has_held_input = end != WaitEnd::TryNewsAgain;

@@ -211,7 +211,8 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// end starts without any.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
-    /// Closes a connection because its node is drained or stops. Its unsettled deliveries must only be released.
+    /// Closes a connection because its node is drained or stops, or its login backend decides nothing. Its unsettled
+    /// deliveries must only be released.
     fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.disconnect(session, reason, cx);
     }

@@ -3,14 +3,14 @@
 use amqp::Method;
 use broker::id::SessionId;
 use gateway::access::{AskedRight, BACKEND_SILENT, Grants, RightsDecision};
-use gateway::guard::UNDECIDED;
-use mqtt::MqttConnect;
+use gateway::guard::{LAPSED, UNDECIDED};
+use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttReason, MqttWill, Qos};
 use openwire::{ConnectionInfo, OpenwireCommand};
 
 use testbed::amqp_client::{AmqpTestClient, PLAIN, bind, declare};
 use testbed::harness::GatewayHarness;
 use testbed::harness_backend::{BackendPace, HarnessBackend, TTL_MS};
-use testbed::mqtt_client::{self, MqttPeer, clean};
+use testbed::mqtt_client::{self, MqttPeer, clean, message, properties};
 use testbed::openwire_client::{OpenwireTestClient, queue, topic};
 use testbed::stream_client::{self, StreamPeer};
 use testbed::transcript::harness;
@@ -31,6 +31,8 @@ struct Outage {
     session: SessionId,
     publisher: Publisher,
     received: String,
+    /// Its protocol sets an undecided message aside, so no wait closes the connection.
+    defers: bool,
 }
 
 impl Outage {
@@ -56,6 +58,7 @@ impl Outage {
             session,
             publisher,
             received: String::new(),
+            defers: protocol == "mqtt",
         };
         outage.publish("known");
         assert_eq!(outage.stored(), 1, "{protocol}");
@@ -167,10 +170,10 @@ fn a_publisher_keeps_its_permissions_for_their_grace_and_few_questions_are_repea
 
         outage.wait(10);
         outage.publish("known");
-        outage.wait(31);
+        outage.wait(GRACE_S + 1);
         assert_eq!(outage.stored(), 1 + seconds / 5);
         assert!(
-            outage.is_closed() && !outage.is_refused(),
+            outage.is_closed() != outage.defers && !outage.is_refused(),
             "{}",
             outage.received
         );
@@ -228,7 +231,11 @@ fn a_new_right_waits_for_the_end_of_a_short_outage() {
 #[test]
 fn a_new_right_without_an_answer_closes_the_connection_and_is_no_refusal() {
     let lapses: Decide = |_| RightsDecision::LAPSED;
-    for (decide, hangs, seconds) in [(FAILS, false, 31), (ALLOWS, true, 31), (lapses, false, 1)] {
+    for (decide, hangs, seconds, reason) in [
+        (FAILS, false, GRACE_S + 1, UNDECIDED),
+        (ALLOWS, true, GRACE_S + 1, UNDECIDED),
+        (lapses, false, 1, LAPSED),
+    ] {
         for mut outage in Outage::all() {
             outage.world.backend().decide = decide;
             if hangs {
@@ -237,12 +244,118 @@ fn a_new_right_without_an_answer_closes_the_connection_and_is_no_refusal() {
             outage.publish("new");
             outage.wait(seconds);
             assert_eq!(outage.stored(), 1);
-            assert!(
-                outage.is_closed() && !outage.is_refused(),
-                "{}",
-                outage.received
-            );
+            let received = &outage.received;
+            assert!(!outage.is_refused(), "{received}");
+            if outage.defers {
+                assert_eq!(outage.is_closed(), reason == LAPSED, "{received}");
+            } else {
+                assert!(received.contains(reason), "{received}");
+            }
         }
+    }
+}
+
+#[test]
+fn a_new_right_and_the_messages_behind_it_outlast_a_long_outage() {
+    for mut outage in Outage::all() {
+        outage.world.backend().decide = FAILS;
+        outage.publish("new");
+        outage.publish_for(GRACE_S - 40);
+        let (asked, known) = (outage.world.backend().asked.take(), (GRACE_S - 40) / 5);
+        assert!(asked.iter().filter(|it| **it == asked[0]).count() < 25);
+        assert_eq!(outage.stored(), 1 + known * u64::from(outage.defers));
+        outage.world.backend().decide = ALLOWS;
+        outage.wait(31);
+        assert_eq!(outage.stored(), 2 + known, "{}", outage.received);
+        assert!(!outage.is_closed(), "{}", outage.received);
+    }
+}
+
+/// A subscriber of all topics, and a device with a will that has used the topic `known` before its backend failed.
+fn fleet(world: &mut GatewayHarness) -> [MqttPeer; 2] {
+    let mut watcher = MqttPeer::subscriber(world, clean("w"), "#", 0);
+    world.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+    world.backend().decide = ALLOWS;
+    let will = MqttWill {
+        topic: "will",
+        payload: b"offline",
+        qos: Qos::AtMostOnce,
+        retain: false,
+        properties: properties(&[]),
+    };
+    let connect = MqttConnect {
+        user: Some("guest"),
+        password: Some(b"guest"),
+        will: Some(will),
+        ..clean("d")
+    };
+    let mut device = MqttPeer::open(world, connect);
+    device.publish(world, "known", "", 0);
+    assert_eq!(watcher.read(world), "publish known=");
+    world.backend().decide = FAILS;
+    [watcher, device]
+}
+
+#[test]
+fn pings_and_decided_topics_pass_an_undecided_one_and_answers_keep_their_order() {
+    for pace in [BackendPace::Late, BackendPace::AtOnce, BackendPace::Never] {
+        let world = &mut mqtt_client::harness();
+        let [mut watcher, mut device] = fleet(world);
+        world.backend().pace = pace;
+        let messages = [
+            message("new", "1", 1, 1),
+            message("forbidden", "2", 1, 2),
+            message("known", "3", 1, 3),
+            message("new", "4", 2, 4),
+        ];
+        assert_eq!(
+            device.send_all(world, messages.map(MqttPacket::Publish)),
+            ""
+        );
+        world.advance_time(5_000);
+        assert_eq!(device.send(world, MqttPacket::PingReq), "pingresp");
+        assert_eq!(watcher.read(world), "publish known=3");
+        assert_eq!(device.pubrel(world, 4), "");
+
+        world.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+        world.advance_time(31_000);
+        assert_eq!(watcher.read(world), "publish new=1; publish new=4");
+        let answers = "puback #1; puback #2 0x87; puback #3; pubrec #4; pubcomp #4";
+        assert_eq!(device.read(world), answers, "{pace:?}");
+    }
+}
+
+#[test]
+fn too_many_undecided_messages_hold_the_input_and_none_is_lost() {
+    let world = &mut mqtt_client::harness();
+    let mut owner = AmqpTestClient::open(world);
+    owner.call(world, 1, &[declare("q"), bind("q", "amq.topic", "new")]);
+    let [_, mut device] = fleet(world);
+    let text = "x".repeat(60_000);
+    for _ in 0..20 {
+        device.publish(world, "new", &text, 0);
+    }
+    assert!(world.is_read_paused(device.session));
+    world.backend().decide = ALLOWS;
+    world.advance_time(5_000);
+    assert_eq!(device.send(world, MqttPacket::PingReq), "pingresp");
+    assert_eq!(world.queue_status("q").unwrap().ready, 20);
+}
+
+#[test]
+fn a_disconnect_waits_for_undecided_messages_and_leaves_no_will() {
+    for (closes_socket, expected) in [(false, "publish new=1"), (true, "")] {
+        let world = &mut mqtt_client::harness();
+        let [mut watcher, mut device] = fleet(world);
+        device.publish(world, "new", "1", 0);
+        let notice = MqttNotice::new(MqttReason::SUCCESS);
+        assert_eq!(device.send(world, MqttPacket::Disconnect(notice)), "");
+        if closes_socket {
+            world.disconnect(device.session);
+        }
+        world.backend().decide = ALLOWS;
+        world.advance_time(5_000);
+        assert_eq!(watcher.read(world), expected);
     }
 }
 

@@ -8,7 +8,7 @@
 //! - News, such as an advisory, waits for as long as the backend fails. It holds no input and closes no connection,
 //!   unless the login has [lapsed](crate::access::RightsAnswer::Lapsed).
 //! - A connection has at most [`OPEN_MAX`] open questions, a request at most [`QUESTIONS_MAX`], and it waits at most
-//!   [`WAIT_MS_MAX`].
+//!   for the grace, or for [`WAIT_MS`] if that is longer.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -23,13 +23,17 @@ use crate::access::{Access, RightsAsker, RightsDecision, RightsQuestion};
 
 /// Why a connection is closed whose request has waited in vain.
 pub const UNDECIDED: &str = "the login backend has not answered a question about a permission";
+/// Why a connection is closed that needs a decision after its login has lapsed.
+pub const LAPSED: &str = "the login backend no longer accepts the credentials of this connection";
 
 /// Questions of one connection that have no answer yet.
 const OPEN_MAX: usize = 16;
 /// Questions for one request. Further rights count as refused.
 const QUESTIONS_MAX: usize = 4096;
-/// How long a request waits. Askers have a shorter limit of their own.
-const WAIT_MS_MAX: u64 = 30_000;
+/// How long a request waits without a grace, and a question stays open. Askers have a shorter limit of their own.
+const WAIT_MS: u64 = 30_000;
+/// A request that waits is tried again this often. Each time excuses the heartbeats that were not read.
+const RETRY_INTERVAL_MS: u64 = 1_000;
 /// A request that is tried again later than this after its answers begins anew.
 const RETRY_MS_MAX: u64 = 2_000;
 /// How long a request waits for the renewal of a decision that is in its grace.
@@ -72,6 +76,8 @@ struct SessionDecisions {
     lacks_answers: bool,
     /// Until then, no request waits for the renewal of a decision that is in its grace. An answer ends that.
     failing_until: Millis,
+    /// That of the last answer.
+    grace_ms: u64,
     /// The connection is being closed, so nothing waits any more.
     is_abandoned: bool,
     wait: Option<RequestWait>,
@@ -105,7 +111,7 @@ struct RequestWait {
     /// When it is tried again if the answers have not come. No later than `end`.
     due: Millis,
     questions: usize,
-    /// News needs a right that the backend will never decide for this login.
+    /// It needs a right that the backend will never decide for this login.
     has_lapsed: bool,
     /// When the request was let try again. `None` while the input of the connection is held.
     released: Option<Millis>,
@@ -117,8 +123,8 @@ pub(crate) enum WaitEnd {
     TryAgain,
     /// Only news has waited.
     TryNewsAgain,
-    /// With the reason [`UNDECIDED`].
-    Close,
+    /// With this reason.
+    Close(&'static str),
 }
 
 /// Who asks, and when.
@@ -162,6 +168,7 @@ impl Decisions {
             rehearsal: None,
             lacks_answers: false,
             failing_until: Millis(0),
+            grace_ms: 0,
             is_abandoned: false,
             wait: None,
             news: None,
@@ -212,7 +219,7 @@ impl Decisions {
                 && own.news.is_some_and(|news| news.has_lapsed)
             {
                 own.is_abandoned = true;
-                return Some((session, WaitEnd::Close));
+                return Some((session, WaitEnd::Close(LAPSED)));
             }
             return Some((session, WaitEnd::TryNewsAgain));
         }
@@ -223,7 +230,8 @@ impl Decisions {
             wait.released = Some(now);
             if wait.end <= wait.due {
                 own.is_abandoned = true;
-                return Some((session, WaitEnd::Close));
+                let reason = if wait.has_lapsed { LAPSED } else { UNDECIDED };
+                return Some((session, WaitEnd::Close(reason)));
             }
         }
         Some((session, WaitEnd::TryAgain))
@@ -278,15 +286,29 @@ impl Decisions {
             own.wait.take_if(|wait| wait.released.is_some());
             return false;
         };
-        let wait = own.wait.get_or_insert(RequestWait::new(now));
+        let wait = own.wait.get_or_insert(RequestWait::new(now, own.grace_ms));
         state.deadlines.remove(&(wait.due, session));
         let earlier = wait.released.take().map_or(wait.due, |_| wait.end);
-        wait.due = due.min(earlier).min(wait.end);
+        let latest = wait.end.min(now.plus(RETRY_INTERVAL_MS));
+        wait.due = due.min(earlier).min(latest);
         state.deadlines.insert((wait.due, session));
         true
     }
 
-    /// The same for news. Its wait begins anew when that of a request would end.
+    /// Releases the input of a connection whose backend fails. Returns whether it does.
+    pub(super) fn stop_waiting_if_failing(&self, session: SessionId, now: Millis) -> bool {
+        let state = &mut *self.0.borrow_mut();
+        let Some(own) = state.sessions.get_mut(&session) else {
+            return false;
+        };
+        let is_failing = own.is_failing(now);
+        if let Some(wait) = own.wait.take_if(|_| is_failing) {
+            state.deadlines.remove(&(wait.due, session));
+        }
+        is_failing
+    }
+
+    /// [`Decisions::rehearse`] for news. Its wait begins anew after each [`WAIT_MS`].
     pub(super) fn rehearse_news(
         &self,
         session: SessionId,
@@ -413,7 +435,9 @@ impl SessionDecisions {
             return false;
         }
         if must_wait {
-            self.wait.get_or_insert(RequestWait::new(now));
+            let is_for_news = self.rehearsal.is_some_and(|it| it.is_for_news);
+            let grace_ms = if is_for_news { 0 } else { self.grace_ms };
+            self.wait.get_or_insert(RequestWait::new(now, grace_ms));
         } else if !last.is_permitted && self.wait.is_none() && self.rehearsal.is_none() {
             self.tables[right.table()].evict();
         }
@@ -442,12 +466,17 @@ impl SessionDecisions {
         if now < last.expires || last.kept <= now {
             return now < last.expires;
         }
+        self.is_failing(now) || now < last.renewed
+    }
+
+    /// Whether the last question has failed, or the backend has been silent for [`RENEWAL_WAIT_MS_MAX`].
+    fn is_failing(&mut self, now: Millis) -> bool {
         let is_silent = |it: &OpenQuestion| it.asked.plus(RENEWAL_WAIT_MS_MAX) <= now;
         let has_waited = |it: &RequestWait| it.since.plus(RENEWAL_WAIT_MS_MAX) <= now;
         if self.open.iter().any(is_silent) || self.wait.as_ref().is_some_and(has_waited) {
             self.failing_until = now.plus(FAILING_MS);
         }
-        now < last.renewed.max(self.failing_until)
+        now < self.failing_until
     }
 
     /// Whether a rehearsal takes a right without an answer as refused.
@@ -462,19 +491,13 @@ impl SessionDecisions {
         };
         // News can wait for a whole outage, so it repeats only one question.
         rehearsal.is_pausing |= now < last.renewed || rehearsal.is_for_news && last.has_failed();
-        let due = if now < last.renewed && rehearsal.is_for_news {
-            wait.has_lapsed |= last.has_lapsed;
-            if last.has_lapsed {
-                now
-            } else if last.is_hopeless() {
-                now.plus(WAIT_MS_MAX)
-            } else {
-                last.renewed
-            }
-        } else if now < last.renewed {
-            if last.is_hopeless() {
+        let due = if now < last.renewed && last.has_lapsed {
+            wait.has_lapsed = true;
+            if !rehearsal.is_for_news {
                 wait.end = wait.end.min(now);
             }
+            now
+        } else if now < last.renewed {
             last.renewed
         } else if now < last.kept {
             wait.since.plus(RENEWAL_WAIT_MS_MAX)
@@ -487,8 +510,7 @@ impl SessionDecisions {
     /// Returns whether the result has come at once.
     fn ask(&mut self, asking: Asking<'_>, right: WantedRight<'_>, key: &[u8]) -> bool {
         // An asker that has lost a question must not block its place for ever.
-        self.open
-            .retain(|it| asking.now < it.asked.plus(WAIT_MS_MAX));
+        self.open.retain(|it| asking.now < it.asked.plus(WAIT_MS));
         if self.open.len() == OPEN_MAX || self.open.iter().any(|it| *it.key == *key) {
             return false;
         }
@@ -515,11 +537,15 @@ impl SessionDecisions {
         decision: RightsDecision,
         now: Millis,
     ) {
-        self.failing_until = if decision.is_answer() {
-            now
+        if decision.is_answer() {
+            (self.failing_until, self.grace_ms) = (now, decision.grace_ms);
         } else {
-            now.plus(FAILING_MS)
-        };
+            self.failing_until = now.plus(FAILING_MS);
+            // The repetitions of a long outage must not add up to a refusal.
+            if let Some(wait) = &mut self.wait {
+                wait.questions = wait.questions.saturating_sub(1);
+            }
+        }
         let last_use = self.next_use();
         let known = self.tables[right.table()].entry(key);
         known.last_use = known.last_use.max(last_use);
@@ -528,8 +554,8 @@ impl SessionDecisions {
 }
 
 impl RequestWait {
-    fn new(since: Millis) -> RequestWait {
-        let end = since.plus(WAIT_MS_MAX);
+    fn new(since: Millis, grace_ms: u64) -> RequestWait {
+        let end = since.plus(grace_ms.max(WAIT_MS));
         RequestWait {
             since,
             end,

@@ -15,11 +15,11 @@ use crate::access::{RightsAnswer, RightsDecision};
 const TTL_MS_MIN: u64 = 1_000;
 /// The pause after a failed question doubles with each further one.
 const PAUSE_MS_MIN: u64 = 1_000;
-/// The longest pause while the last decision holds.
+/// The longest pause while the last decision holds, and in a long outage.
 const KEPT_PAUSE_MS_MAX: u64 = 30_000;
 /// The longest pause while a request may be waiting.
 const AWAITED_PAUSE_MS_MAX: u64 = 4_000;
-/// After this many failed questions in a row, a request does not wait for the next one.
+/// After this many failed questions in a row, the outage counts as long.
 const FAILURES_MAX: u8 = 12;
 /// The size of the decisions that a connection keeps about names, and the same about keys. It can be exceeded by
 /// those of one request.
@@ -76,7 +76,7 @@ impl KnownDecision {
     }
 
     fn pause_ms(&self, now: Millis) -> u64 {
-        let longest = if now.plus(KEPT_PAUSE_MS_MAX) < self.kept {
+        let longest = if now.plus(KEPT_PAUSE_MS_MAX) < self.kept || self.failures >= FAILURES_MAX {
             KEPT_PAUSE_MS_MAX
         } else {
             AWAITED_PAUSE_MS_MAX
@@ -86,11 +86,6 @@ impl KnownDecision {
 
     pub fn has_failed(&self) -> bool {
         self.failures > 0
-    }
-
-    /// Whether another question is unlikely to get an answer soon.
-    pub fn is_hopeless(&self) -> bool {
-        self.failures >= FAILURES_MAX
     }
 
     /// A request goes on without a new answer, and must not use the expired one.

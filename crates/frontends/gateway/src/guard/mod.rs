@@ -52,7 +52,7 @@ pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
 pub use changes::ChangePermit;
 pub use commands::{GuardedCommands, PermittedCommand, SessionCommand};
 pub(crate) use decisions::WaitEnd;
-pub use decisions::{Decisions, UNDECIDED};
+pub use decisions::{Decisions, LAPSED, UNDECIDED};
 pub use exception::{Exception, PermitSource, Waiver};
 pub use extras::PermittedExtras;
 pub use jobs::job_guard;

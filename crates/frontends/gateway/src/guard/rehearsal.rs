@@ -65,6 +65,13 @@ impl Rights {
             })
     }
 
+    /// Ends the wait that [`Rights::must_wait`] has begun, if the backend fails or hangs. The front end must then set
+    /// the request aside, and rehearse it as [news](Rights::news_must_wait).
+    #[must_use]
+    pub fn stop_waiting_if_failing(&self, cx: &Context<'_>) -> bool {
+        cx.decisions.stop_waiting_if_failing(self.session, cx.now)
+    }
+
     /// Whether the last rehearsal has ended without some answers: they were too many, or the connection is being
     /// closed. A request that would leave out what is refused, without a word, must fail then.
     pub fn lacks_answers(&self, cx: &Context<'_>) -> bool {

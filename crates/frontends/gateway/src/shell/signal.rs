@@ -45,7 +45,7 @@ pub enum CloseReason<'a> {
     Expired,
     /// Others need the connection's [memory](crate::client_memory), for this reason.
     Memory(&'a str),
-    /// The node is drained or stops. Unsettled deliveries must only be released.
+    /// The node is drained or stops, or a login backend decides nothing. Unsettled deliveries must only be released.
     Dismissed(&'a str),
     /// The server stops, and closes each socket once its output is sent.
     Stopping,
