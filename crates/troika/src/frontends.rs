@@ -203,6 +203,7 @@ fn mqtt_settings(config: &ServerConfig, node: &NodeIdentity) -> MqttSettings {
         jms_vhost: config.listeners.openwire_vhost.clone(),
         interceptors: interceptors(config, node),
         max_message_size: config.amqp.max_message_size,
+        is_single: config.cluster.is_none(),
     }
 }
 

@@ -88,8 +88,9 @@ def power_failure(s):
         process.send_signal(signal.SIGSTOP)
         s.kill_server()
     state = watcher(s, "state/device")
+    s.equal(b"offline", state.receive().payload, "its will")
     with node_red(s, *nodes):
-        s.equal([b"online", b"offline", b"online"], [state.receive().payload for _ in range(3)], "the states")
+        s.equal(b"online", state.receive().payload, "its new birth")
         s.equal(b"online", watcher(s, "+/device").receive().payload, "the retained state")
     s.ok("its old will precedes its new birth")
 

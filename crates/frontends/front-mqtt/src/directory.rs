@@ -9,6 +9,19 @@ use gateway::frontend::ReplacedConnection;
 /// A client id in its virtual host.
 pub(crate) type MqttClientKey = (NamespaceId, Arc<str>);
 
+const ASSIGNED_PREFIX: &str = "troika-";
+
+/// The id of a client that has named none.
+pub(crate) fn assigned_id([high, low]: [u64; 2]) -> Arc<str> {
+    format!("{ASSIGNED_PREFIX}{high:016x}{low:016x}").into()
+}
+
+/// Whether a client id has the form of an [`assigned_id`].
+pub(crate) fn is_assigned(client_id: &str) -> bool {
+    let digits = client_id.strip_prefix(ASSIGNED_PREFIX);
+    digits.is_some_and(|it| it.len() == 32 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
 #[derive(Default)]
 pub(crate) struct ClientDirectory {
     by_client: BTreeMap<MqttClientKey, SessionHolder>,

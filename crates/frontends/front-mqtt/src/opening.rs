@@ -18,6 +18,7 @@ use mqtt::{
 };
 
 use crate::connection::{MqttConnection, MqttPhase};
+use crate::directory::assigned_id;
 use crate::fault::MqttFault;
 use crate::incoming::check_message;
 use crate::limits::{CLIENT_ID_BYTES_MAX, RETURN_S_MIN, WINDOW_MAX};
@@ -128,10 +129,7 @@ impl MqttConnection {
             ));
         }
         self.client_id = match connect.client_id {
-            "" => {
-                let [high, low] = [(); 2].map(|()| (scope.cx.entropy)());
-                format!("troika-{high:016x}{low:016x}").into()
-            }
+            "" => assigned_id([(); 2].map(|()| (scope.cx.entropy)())),
             own => own.into(),
         };
         let will = connect.will.as_ref().map(|will| {

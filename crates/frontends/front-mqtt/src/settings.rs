@@ -15,6 +15,8 @@ pub struct MqttSettings {
     /// The value of `amqp.max_message_size`.
     pub max_message_size: u64,
     pub interceptors: Interceptors,
+    /// The server is no member of a cluster or of a pair.
+    pub is_single: bool,
 }
 
 impl Default for MqttSettings {
@@ -25,6 +27,7 @@ impl Default for MqttSettings {
             jms_vhost: "/".into(),
             max_message_size: AmqpConfig::USUAL_MESSAGE_BYTES,
             interceptors: Interceptors::default(),
+            is_single: false,
         }
     }
 }

@@ -30,7 +30,7 @@ use gateway::clock::SteadyTime;
 use gateway::guard::{Exception, Rights, SendPermit};
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
 
-use crate::directory::MqttClientKey;
+use crate::directory::{MqttClientKey, is_assigned};
 use crate::incoming::retain_change;
 use crate::limits::WILL_BYTES_MAX;
 use crate::router::PermittedPublish;
@@ -487,11 +487,11 @@ impl MqttScope<'_, '_> {
         };
         // A delay ends with its session.
         let names = self.cx.topology.scope(client.0);
-        let has_session = |_: &u32| names.queue(&session_queue(&client.1)).is_some();
+        let has_session = names.queue(&session_queue(&client.1)).is_some();
         let delay_s = will
             .properties
             .will_delay()
-            .filter(has_session)
+            .filter(|_| has_session)
             .unwrap_or(0);
         let delay_end = self.cx.steady_now().plus(u64::from(delay_s) * 1000);
         let orphan = OrphanedWill {
@@ -502,6 +502,11 @@ impl MqttScope<'_, '_> {
             author,
             wait: WillWait::Return { delay_end },
         };
+        // Without a session, a device can return under another id, and its will must not follow it. No client is
+        // admitted yet. A cluster still waits for an id that a client has named, so that an election is no alarm.
+        if !has_session && (self.shared.settings.is_single || is_assigned(&client.1)) {
+            return self.will_due(UPKEEP_SESSION, client, orphan);
+        }
         let due = self.cx.steady_now().plus(u64::from(return_s) * 1000);
         self.shared.wills.insert(client, due, orphan);
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use mqtt::{MqttConnect, MqttVersion};
 use serde_json::{Value, json};
 
 use super::judge::{JudgedStep, Party, RightsJudge, RightsRule, Testimony};
@@ -14,6 +15,7 @@ use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
 use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK, STREAMS};
 use crate::clients::amqp::{AmqpActor, REQUESTS};
 use crate::clients::management::publication;
+use crate::clients::mqtt::MqttActor;
 use crate::clients::{self, RandomClient};
 use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, TestedServer};
@@ -165,6 +167,14 @@ impl RightsRun {
         self.clients
             .iter_mut()
             .for_each(|it| it.client.wire().close());
+        self.users
+            .iter()
+            .for_each(|it| self.judge.follow_rights(it));
+        // CONNACK follows the wills that are published at the start.
+        let connect = MqttConnect::new(MqttVersion::V5, "first");
+        let mut first = MqttActor::open(&self.server, OPERATOR, MAIN_VHOST, connect);
+        first.wire().close();
+        self.server.settle(|| false);
         // Counters begin again, so the judge learns only of new objects, and of the jobs that are left.
         let mut kept = Observation::take(&self.server);
         let known = &self.state.holders;
@@ -173,9 +183,6 @@ impl RightsRun {
         self.state = Rc::new(kept);
         self.conclude_for_operator(Attempt::new("restart", (), true));
         self.consume_federated_queue();
-        self.users
-            .iter()
-            .for_each(|it| self.judge.follow_rights(it));
         (0..3).for_each(|_| self.change_rights());
     }
 

@@ -3,11 +3,12 @@
 use amqp::BasicProperties;
 use broker::id::NamespaceId;
 use broker::topology::{NamespaceSpec, TopologyChange};
+use front_mqtt::MqttSettings;
 use gateway::frontend::Alarms;
 use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttWill, Qos};
 use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
-use testbed::mqtt_client::{MqttPeer, clean, harness, lasting, properties};
+use testbed::mqtt_client::{MqttPeer, clean, frontends_with, harness, lasting, properties};
 
 use crate::{counts, restart};
 
@@ -177,6 +178,39 @@ fn a_new_lead_publishes_the_wills_of_clients_that_do_not_return() {
     let mut reader = watcher(node);
     node.advance_time(100_000);
     assert_eq!(reader.read(node), "");
+}
+
+#[test]
+fn a_will_that_does_not_wait_for_its_client_precedes_every_birth() {
+    // Of the clients without an id and with a clean session, so many wills are published at once.
+    for (is_single, at_once) in [(false, 130), (true, 132)] {
+        let node = &mut harness();
+        MqttPeer::subscriber(node, lasting("watcher"), "#", 0).leave(node);
+        // More than one page.
+        for _ in 0..130 {
+            MqttPeer::open(node, with_will(clean(""), &[]));
+        }
+        for connect in [clean("back"), clean("gone"), lasting("kept")] {
+            MqttPeer::open(node, with_will(connect, &[]));
+        }
+        node.stop();
+        node.crash(frontends_with(MqttSettings {
+            is_single,
+            ..MqttSettings::default()
+        }));
+        MqttPeer::open(node, clean("")).publish(node, "birth", "online", 1);
+        MqttPeer::open(node, clean("back"));
+        MqttPeer::connect(node, lasting("kept"));
+        let (mut reader, seen) = MqttPeer::connect(node, lasting("watcher"));
+        let wills = format!("{WILL}; ").repeat(at_once);
+        assert_eq!(
+            seen,
+            format!("connack present; {wills}publish birth=online")
+        );
+        node.advance_time(30_000);
+        assert_eq!(reader.read(node), if is_single { "" } else { WILL });
+        assert_eq!(node.holders("waiting-wills"), "");
+    }
 }
 
 #[test]

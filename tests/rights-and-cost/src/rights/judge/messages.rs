@@ -121,7 +121,12 @@ impl RightsJudge {
         !marks.is_empty() || !sources.is_empty() || is_copied
     }
 
-    fn may_route(&self, message: &MarkedMessage, id: ObservedId, step: &JudgedStep<'_>) -> bool {
+    pub(super) fn may_route(
+        &self,
+        message: &MarkedMessage,
+        id: ObservedId,
+        step: &JudgedStep<'_>,
+    ) -> bool {
         let (sender, vhost, holder) = (&message.sender, message.vhost, step.holder(id));
         let states = [step.before, step.after, &message.routed_in];
         let is_temporary = self.origins[&id].role == HolderRole::Temporary;

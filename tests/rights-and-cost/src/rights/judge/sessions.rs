@@ -147,8 +147,29 @@ impl RightsJudge {
 
     /// The server stops, and publishes no will.
     pub fn keep_wills(&mut self) {
-        let wills = self.sessions.values_mut().filter_map(|it| it.will.take());
-        self.left_wills.extend(wills);
+        for session in self.sessions.values_mut() {
+            if let Some(mark) = session.will.take() {
+                self.left_wills.push(mark.clone());
+                self.will_sessions.push((mark, session.queue.clone()));
+            }
+        }
+    }
+
+    /// At its start, the server has published the wills of the sessions that have ended, if their users may.
+    fn wills_of_the_start(&mut self, step: &JudgedStep<'_>) {
+        for (mark, queue) in std::mem::take(&mut self.will_sessions) {
+            let will = &self.messages[&mark];
+            let may_write = |to: &Named| will.sender.may(RightTo::Write, will.vhost, to);
+            if step.after.find(will.vhost, &queue).is_some() || !will.to.iter().all(may_write) {
+                continue;
+            }
+            let holders = step.after.holders.keys().copied();
+            let reached = Vec::from_iter(holders.filter(|id| self.may_route(will, *id, step)));
+            let will = self.messages.get_mut(&mark).expect("it was sent");
+            will.holders.extend(reached);
+            will.routed_in = Rc::clone(step.after);
+            self.left_wills.retain(|it| *it != mark);
+        }
     }
 
     /// A will from before a restart needs the rights that its user has when it is due.
@@ -189,6 +210,7 @@ impl RightsJudge {
 
     /// The wills of the connections that have ended. They need the rights that their users have now.
     pub(super) fn due_wills(&mut self, step: &JudgedStep<'_>) -> Vec<String> {
+        self.wills_of_the_start(step);
         let mut due = self.preceding_wills(step);
         for testimony in step.testimonies.iter().filter(|it| it.is_closed) {
             let session = self.sessions.get_mut(&testimony.party.connection);
