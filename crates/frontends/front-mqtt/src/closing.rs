@@ -159,8 +159,7 @@ impl MqttConnection {
         self.park_deliveries(scope);
         self.release_held(scope);
         self.announce_connection("connection.closed", scope);
-        // When the server stops, the next lead waits for the client.
-        if let Some(will) = self.will.take().filter(|_| !scope.shell.is_stopping) {
+        if let Some(will) = self.will.take() {
             self.leave_will(will, scope);
         }
         let queue = self.durable_queue().filter(|_| self.terms.expiry_s == 0);
@@ -179,21 +178,35 @@ impl MqttConnection {
     fn leave_will(&self, will: LastWill, scope: &mut MqttScope<'_, '_>) {
         let (shared, client) = (&mut *scope.shared, self.client_key());
         let key = shared.mapping.key(will.will().topic, &mut shared.key);
+        // The next lead publishes the stored will. It cannot ask a backend, because the login ends here.
+        if scope.shell.is_stopping {
+            if self.rights.is_asked()
+                && !(self.rights).has_permitted_key(&shared.exchange, key, scope.cx)
+            {
+                scope.discard_will(self.session, &client);
+            }
+            return;
+        }
         let Ok(permit) = self.rights.permit_mqtt_publish(key, scope.cx) else {
             return scope.discard_will(self.session, &client);
         };
         let delay_ms = u64::from(self.terms.will_delay_s(&will.will())) * 1000;
         let stays = |queue: &_| delay_ms > 0 && scope.cx.topology.queue_by_id(*queue).is_some();
         let queue = self.durable_queue().filter(stays);
-        let login = self.rights.user().filter(|_| !self.rights.is_asked());
+        let author = match self.rights.user().cloned() {
+            Some(user) if self.rights.is_asked() => {
+                self.rights.outlast_connection(scope.cx);
+                WillAuthor::Asked(user, self.session)
+            }
+            Some(user) => WillAuthor::Login(user),
+            None => WillAuthor::Decided,
+        };
         let orphan = OrphanedWill {
             will,
             key: key.into(),
             user: self.user_id(),
             permit,
-            author: login
-                .cloned()
-                .map_or(WillAuthor::Decided, WillAuthor::Login),
+            author,
             wait: queue.map_or(WillWait::Space, WillWait::Delay),
         };
         let due = scope.cx.steady_now().plus(delay_ms);

@@ -193,6 +193,9 @@ impl Service for MqttFrontend {
     }
 
     fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
+        if matches!(signal, Signal::RightsDecided) {
+            self.scope(cx).will_decided(session);
+        }
         self.with(session, cx, |it, scope| it.signal(signal, scope));
     }
 

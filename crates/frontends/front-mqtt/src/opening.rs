@@ -281,7 +281,8 @@ impl MqttConnection {
 
     /// No other connection has the session.
     pub fn open(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
-        if self.phase != MqttPhase::Queued || !scope.shared.wills.admit(self.session) {
+        let wills = &mut scope.shared.wills;
+        if self.phase != MqttPhase::Queued || !wills.admit(self.session, self.client_key()) {
             return Ok(());
         }
         self.awaits_rights = self.opening_must_wait(scope);

@@ -25,7 +25,7 @@ use broker::user_shares::UserShares;
 use broker::work::{TURN, cost};
 use declarations::mqtt_queues::session_queue;
 use formats::language::StoredLanguage;
-use gateway::access::{ANONYMOUS, User, UserKind};
+use gateway::access::{ANONYMOUS, LoginLease, User, UserKind};
 use gateway::clock::SteadyTime;
 use gateway::guard::{Exception, Rights, SendPermit};
 use mqtt::{MqttProperties, MqttPublish, MqttWill, Qos};
@@ -40,6 +40,10 @@ use crate::token::MqttToken;
 const VERSION: u8 = 1;
 /// What a waiting will needs besides its bytes, its key and its client id.
 const OVERHEAD_BYTES: usize = 256;
+/// What it needs in addition for the decisions of a backend.
+const DECISIONS_BYTES: usize = 2048;
+/// A due will waits this long for a backend. Then the last decision counts.
+const ANSWER_WAIT_MS: u64 = 5000;
 /// While the disk is full, a due will is tried again after this time.
 const RETRY_MS: u64 = 1000;
 const PAGE_MAX: u32 = 128;
@@ -100,13 +104,22 @@ pub(crate) struct OrphanedWill {
     pub wait: WillWait,
 }
 
+impl OrphanedWill {
+    fn cost(&self, client_id: &str) -> usize {
+        let is_asked = matches!(self.author, WillAuthor::Asked(..));
+        self.will.cost(client_id) + if is_asked { DECISIONS_BYTES } else { 0 }
+    }
+}
+
 /// Whose right is checked when a will is due.
 pub(crate) enum WillAuthor {
     /// The user of a connection of this lead.
     Login(User),
+    /// The user of this connection, whose backend decides each right. The decisions are kept until the will is gone.
+    Asked(User, SessionId),
     /// The stored user with its id, as it is then. ActiveMQ's entries apply unless its tags came with its login.
     Stored { has_own_tags: bool },
-    /// The decisions of a backend end with the login, so the last ones count.
+    /// The login has ended with the last lead, so the last decisions of its backend count.
     Decided,
 }
 
@@ -137,6 +150,8 @@ pub(crate) enum WillWait {
     Return { delay_end: SteadyTime },
     /// It is due, and waits only while the disk is full.
     Space,
+    /// It is due, and waits for the backend's answer to this connection.
+    Answer(SessionId),
 }
 
 /// What a CONNECT has done with the session of its client id.
@@ -152,6 +167,10 @@ pub(crate) struct WaitingWills {
     by_client: BTreeMap<MqttClientKey, (SteadyTime, OrphanedWill)>,
     by_time: BTreeSet<(SteadyTime, MqttClientKey)>,
     by_queue: IdMap<QueueId, MqttClientKey>,
+    /// The wills that wait for an answer, by the connection that has left them.
+    by_author: IdMap<SessionId, MqttClientKey>,
+    /// The next connection of such a will's client id. It must not overtake the will.
+    successors: BTreeMap<MqttClientKey, SessionId>,
     /// The keys and client ids of the wills that precede a message on their topic.
     by_topic: BTreeSet<(NamespaceId, Arc<str>, Arc<str>)>,
     pub shares: UserShares,
@@ -204,22 +223,30 @@ impl WaitingWills {
             .has_room(user, will.cost(client_id), WILL_BYTES_MAX)
     }
 
-    /// Whether the stored wills are known. If not, the connection gets [`MqttOrder::Open`] when they are.
-    pub fn admit(&mut self, session: SessionId) -> bool {
-        let are_known = self.unread == Some(0);
-        if !are_known {
+    /// Whether the stored wills are known, and that of the client waits for no answer. If not, the connection gets
+    /// [`MqttOrder::Open`] later.
+    pub fn admit(&mut self, session: SessionId, client: MqttClientKey) -> bool {
+        if self.unread != Some(0) {
             self.waiting.push(session);
+            return false;
         }
-        are_known
+        let own = self.by_client.get(&client);
+        let is_undecided = own.is_some_and(|(_, it)| matches!(it.wait, WillWait::Answer(_)));
+        if is_undecided {
+            self.successors.insert(client, session);
+        }
+        !is_undecided
     }
 
     pub fn insert(&mut self, client: MqttClientKey, due: SteadyTime, orphan: OrphanedWill) {
         self.remove(&client);
-        self.shares.take(&orphan.user, orphan.will.cost(&client.1));
-        if let WillWait::Delay(queue) = orphan.wait {
-            self.by_queue.insert(queue, client.clone());
-        } else {
-            (self.by_topic).insert((client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
+        self.shares.take(&orphan.user, orphan.cost(&client.1));
+        match orphan.wait {
+            WillWait::Delay(queue) => _ = self.by_queue.insert(queue, client.clone()),
+            WillWait::Answer(author) => _ = self.by_author.insert(author, client.clone()),
+            WillWait::Return { .. } | WillWait::Space => {
+                (self.by_topic).insert((client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
+            }
         }
         self.by_time.insert((due, client.clone()));
         self.by_client.insert(client, (due, orphan));
@@ -228,12 +255,13 @@ impl WaitingWills {
     fn remove(&mut self, client: &MqttClientKey) -> Option<OrphanedWill> {
         let (due, orphan) = self.by_client.remove(client)?;
         self.by_time.remove(&(due, client.clone()));
-        if let WillWait::Delay(queue) = orphan.wait {
-            self.by_queue.remove(&queue);
+        match orphan.wait {
+            WillWait::Delay(queue) => _ = self.by_queue.remove(&queue),
+            WillWait::Answer(author) => _ = self.by_author.remove(&author),
+            WillWait::Return { .. } | WillWait::Space => {}
         }
         (self.by_topic).remove(&(client.0, Arc::clone(&orphan.key), Arc::clone(&client.1)));
-        self.shares
-            .release(&orphan.user, orphan.will.cost(&client.1));
+        self.shares.release(&orphan.user, orphan.cost(&client.1));
         Some(orphan)
     }
 }
@@ -295,19 +323,59 @@ impl MqttScope<'_, '_> {
         let all = wills.by_client.iter();
         let own = all.filter(|(_, (_, orphan))| *orphan.user == *user);
         for client in Vec::from_iter(own.map(|(client, _)| client.clone())) {
-            self.shared.wills.remove(&client);
+            if let Some(orphan) = self.take_will(&client) {
+                self.forget_author(&orphan);
+            }
             self.discard_will(UPKEEP_SESSION, &client);
         }
     }
 
-    /// Publishes a will as soon as the disk has room for it.
-    pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
-        if !self.shell.alarms_in(client.0).disk {
-            return self.publish_will(session, &client, orphan);
+    /// The connection that has waited for the will goes on after the current call.
+    fn take_will(&mut self, client: &MqttClientKey) -> Option<OrphanedWill> {
+        let successor = self.shared.wills.successors.remove(client);
+        (self.shared.orders).extend(successor.map(|session| (session, MqttOrder::Open)));
+        self.shared.wills.remove(client)
+    }
+
+    fn forget_author(&self, orphan: &OrphanedWill) {
+        if let WillAuthor::Asked(_, author) = orphan.author {
+            self.cx.forget_decisions(author);
         }
-        let (due, wait) = (self.cx.steady_now().plus(RETRY_MS), WillWait::Space);
+    }
+
+    /// The backend has answered the questions of this connection, which may be gone.
+    pub fn will_decided(&mut self, author: SessionId) {
+        if let Some(client) = self.shared.wills.by_author.get(&author) {
+            self.stop_waiting(client.clone());
+        }
+    }
+
+    /// Publishes a will as soon as the disk has room for it, and its user's backend has renewed an old decision.
+    pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
+        let (wait_ms, wait) = if self.shell.alarms_in(client.0).disk {
+            (RETRY_MS, WillWait::Space)
+        } else if let Some(author) = self.ask_about(&client, &orphan) {
+            (ANSWER_WAIT_MS, WillWait::Answer(author))
+        } else {
+            return self.publish_will(session, &client, orphan);
+        };
+        let due = self.cx.steady_now().plus(wait_ms);
         let orphan = OrphanedWill { wait, ..orphan };
         self.shared.wills.insert(client, due, orphan);
+    }
+
+    /// Returns the connection that gets the answer, if the will must wait for one. It waits only once.
+    fn ask_about(&mut self, client: &MqttClientKey, orphan: &OrphanedWill) -> Option<SessionId> {
+        let WillAuthor::Asked(_, author) = orphan.author else {
+            return None;
+        };
+        if orphan.wait == WillWait::Answer(author) {
+            return None;
+        }
+        self.cx.names = self.cx.topology.scope(client.0);
+        let rights = self.rights_of(orphan, author, &client.1)?;
+        let _ = rights.permit_mqtt_publish(&orphan.key, self.cx);
+        rights.is_renewing(self.cx).then_some(author)
     }
 
     pub fn publish_will(
@@ -317,15 +385,15 @@ impl MqttScope<'_, '_> {
         orphan: OrphanedWill,
     ) {
         let names = self.cx.topology.scope(client.0);
-        let Some(exchange) = names.address(&self.shared.exchange) else {
+        self.cx.names = names;
+        let exchange = names.address(&self.shared.exchange).filter(|_| {
+            let rights = self.rights_of(&orphan, session, &client.1);
+            rights.is_none_or(|it| it.permit_mqtt_publish(&orphan.key, self.cx).is_ok())
+        });
+        self.forget_author(&orphan);
+        let Some(exchange) = exchange else {
             return self.discard_will(session, client);
         };
-        self.cx.names = names;
-        if let Some(rights) = self.rights_of(&orphan, session, &client.1)
-            && rights.permit_mqtt_publish(&orphan.key, self.cx).is_err()
-        {
-            return self.discard_will(session, client);
-        }
         let (shared, will) = (&mut *self.shared, orphan.will.will());
         let publish = MqttPublish {
             retain: will.retain && shared.settings.mqtt.retain_available,
@@ -354,11 +422,19 @@ impl MqttScope<'_, '_> {
     fn rights_of(
         &self,
         orphan: &OrphanedWill,
-        session: SessionId,
+        mut session: SessionId,
         client_id: &str,
     ) -> Option<Rights> {
         let (user, has_entries) = match &orphan.author {
             WillAuthor::Login(user) => (user.clone(), true),
+            // A reload has removed its backend.
+            WillAuthor::Asked(user, _) if user.lease().is_some_and(LoginLease::is_revoked) => {
+                return None;
+            }
+            WillAuthor::Asked(user, author) => {
+                session = *author;
+                (user.clone(), true)
+            }
             WillAuthor::Stored { has_own_tags } => match self.cx.topology.user(&orphan.user) {
                 Some(spec) => (User::stored(spec), *has_own_tags),
                 None if *orphan.user == *ANONYMOUS => (User::anonymous(Vec::new()), false),
@@ -398,7 +474,7 @@ impl MqttScope<'_, '_> {
     }
 
     fn stop_waiting(&mut self, client: MqttClientKey) {
-        if let Some(orphan) = self.shared.wills.remove(&client) {
+        if let Some(orphan) = self.take_will(&client) {
             self.will_due(UPKEEP_SESSION, client, orphan);
         }
     }
@@ -417,12 +493,13 @@ impl MqttScope<'_, '_> {
         let is_due = match orphan.wait {
             WillWait::Return { .. } => has_delay && earlier == EarlierSession::Discarded,
             WillWait::Delay(_) => earlier != EarlierSession::Resumed,
-            WillWait::Space => true,
+            WillWait::Space | WillWait::Answer(_) => true,
         };
-        match is_due {
-            true => self.publish_will(session, client, orphan),
-            false => self.discard_will(session, client),
+        if is_due {
+            return self.publish_will(session, client, orphan);
         }
+        self.forget_author(&orphan);
+        self.discard_will(session, client);
     }
 
     /// Asks for the wills that the last lead has left.

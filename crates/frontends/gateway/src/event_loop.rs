@@ -450,7 +450,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         }
         self.with_frontend(session, |frontend, cx| frontend.closed(session, cx));
         self.turns.input.closed(session);
-        self.decisions.forget(session);
+        self.decisions.closed(session);
         self.memory.leave(session);
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget(session);

@@ -4,10 +4,12 @@ use amqp::BasicProperties;
 use broker::id::NamespaceId;
 use broker::topology::{NamespaceSpec, TopologyChange};
 use front_mqtt::MqttSettings;
+use gateway::access::RightsDecision;
 use gateway::frontend::Alarms;
 use mqtt::{MqttConnect, MqttNotice, MqttPacket, MqttProperty, MqttReason, MqttWill, Qos};
 use testbed::amqp_client::AmqpTestClient;
 use testbed::harness::GatewayHarness;
+use testbed::harness_backend::{BackendPace, HarnessBackend, TTL_MS};
 use testbed::mqtt_client::{MqttPeer, clean, frontends_with, harness, lasting, properties};
 
 use crate::{counts, restart};
@@ -210,6 +212,94 @@ fn a_will_that_does_not_wait_for_its_client_precedes_every_birth() {
         node.advance_time(30_000);
         assert_eq!(reader.read(node), if is_single { "" } else { WILL });
         assert_eq!(node.holders("waiting-wills"), "");
+    }
+}
+
+/// A device whose user's backend has permitted its will so long ago that the decision has expired.
+fn idle_outside_device(node: &mut GatewayHarness, connect: MqttConnect<'_>) -> MqttPeer {
+    node.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+    let connect = MqttConnect {
+        user: Some("guest"),
+        password: Some(b"guest"),
+        keep_alive_s: 3600,
+        ..connect
+    };
+    let device = MqttPeer::open(node, connect);
+    node.advance_time(2 * TTL_MS);
+    device
+}
+
+fn patient_watcher(node: &mut GatewayHarness) -> MqttPeer {
+    let connect = MqttConnect {
+        keep_alive_s: 3600,
+        ..clean("watcher")
+    };
+    MqttPeer::subscriber(node, connect, "will", 0)
+}
+
+#[test]
+fn a_backend_is_asked_about_a_due_will_and_only_its_denial_drops_it() {
+    for delay_s in [0, 100] {
+        for answer in ["allow", "deny", "fail", "hang"] {
+            let node = &mut harness();
+            let mut reader = patient_watcher(node);
+            let device = idle_outside_device(node, delayed(lasting("a"), delay_s));
+            if delay_s > 0 {
+                node.disconnect(device.session);
+                node.advance_time(99_000);
+            }
+            match answer {
+                "deny" => node.backend().decide = |_| RightsDecision::deny(TTL_MS),
+                "fail" => node.backend().decide = |_| RightsDecision::FAILED,
+                "hang" => node.backend().pace = BackendPace::Never,
+                _ => {}
+            }
+            if delay_s > 0 {
+                node.advance_time(1_000);
+            } else {
+                node.disconnect(device.session);
+            }
+            let at_once = reader.read(node);
+            node.advance_time(5_000);
+            let expected = match answer {
+                "deny" => ["", ""],
+                "hang" => ["", WILL],
+                _ => [WILL, ""],
+            };
+            assert_eq!([at_once, reader.read(node)], expected, "{answer} {delay_s}");
+            assert_eq!(node.holders("waiting-wills"), "");
+        }
+    }
+}
+
+#[test]
+fn the_next_connection_of_a_client_id_does_not_overtake_a_will_that_waits_for_an_answer() {
+    let node = &mut harness();
+    let mut reader = patient_watcher(node);
+    idle_outside_device(node, with_will(clean("a"), &[]));
+    // The next connection is that of a stored user, and the backend stays silent.
+    node.set_backend(None);
+    let (mut next, answer) = MqttPeer::connect(node, clean("a"));
+    assert_eq!([answer, reader.read(node)], ["", ""]);
+    node.advance_time(5_000);
+    assert_eq!([next.read(node), reader.read(node)], ["connack", WILL]);
+}
+
+#[test]
+fn a_stop_drops_a_will_that_the_backend_has_denied() {
+    for expected in ["", WILL] {
+        let node = &mut harness();
+        let mut device = idle_outside_device(node, with_will(clean("a"), &[]));
+        if expected.is_empty() {
+            node.backend().decide = |_| RightsDecision::deny(TTL_MS);
+            assert_eq!(device.publish(node, "will", "x", 1), "puback #1 0x87");
+        }
+        node.stop();
+        restart(node);
+        node.set_backend(None);
+        let mut reader = patient_watcher(node);
+        node.advance_time(3_600_000);
+        assert_eq!(reader.read(node), expected);
     }
 }
 

@@ -80,6 +80,8 @@ struct SessionDecisions {
     grace_ms: u64,
     /// The connection is being closed, so nothing waits any more.
     is_abandoned: bool,
+    /// A will needs these decisions after the end of the connection.
+    outlasts_connection: bool,
     wait: Option<RequestWait>,
     /// It takes the place of `wait` while news is rehearsed.
     news: Option<RequestWait>,
@@ -121,7 +123,7 @@ struct RequestWait {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WaitEnd {
     TryAgain,
-    /// Only news has waited.
+    /// Only news or a will has waited.
     TryNewsAgain,
     /// With this reason.
     Close(&'static str),
@@ -170,6 +172,7 @@ impl Decisions {
             failing_until: Millis(0),
             grace_ms: 0,
             is_abandoned: false,
+            outlasts_connection: false,
             wait: None,
             news: None,
         };
@@ -188,6 +191,38 @@ impl Decisions {
                 state.news_deadlines.remove(&(news.due, session));
             }
         }
+    }
+
+    /// The connection is closed. Only decisions that [outlast](Decisions::outlast) it remain.
+    pub(crate) fn closed(&self, session: SessionId) {
+        if self.with(session, |own| own.outlasts_connection) != Some(true) {
+            self.forget(session);
+        }
+    }
+
+    /// The connection ends, and none of its requests waits any more. Its [kept](Decisions::keep) decisions can be
+    /// renewed until [`Decisions::forget`].
+    pub(super) fn outlast(&self, session: SessionId) {
+        let state = &mut *self.0.borrow_mut();
+        let Some(own) = state.sessions.get_mut(&session) else {
+            return;
+        };
+        own.outlasts_connection = true;
+        own.tables.iter_mut().for_each(DecisionTable::shrink);
+        if let Some(wait) = own.wait.take() {
+            state.deadlines.remove(&(wait.due, session));
+        }
+        if let Some(news) = own.news.take() {
+            state.news_deadlines.remove(&(news.due, session));
+        }
+    }
+
+    /// Whether a question about a known decision is open.
+    pub(super) fn is_renewing(&self, session: SessionId) -> bool {
+        self.with(session, |own| {
+            let is_known = |key: &[u8]| own.tables.iter().any(|it| it.entries.contains_key(key));
+            own.open.iter().any(|it| is_known(&it.key))
+        }) == Some(true)
     }
 
     /// Whether the input of a connection must wait for an answer.
@@ -257,7 +292,8 @@ impl Decisions {
             return None;
         }
         let Some(wait) = own.wait.as_mut().filter(|wait| wait.released.is_none()) else {
-            return own.news.map(|_| WaitEnd::TryNewsAgain);
+            let is_awaited = own.news.is_some() || own.outlasts_connection;
+            return is_awaited.then_some(WaitEnd::TryNewsAgain);
         };
         wait.released = Some(now);
         state.deadlines.remove(&(wait.due, session));

@@ -103,6 +103,13 @@ impl DecisionTable {
         })
     }
 
+    /// Removes all decisions but those that are never evicted.
+    pub fn shrink(&mut self) {
+        self.entries.retain(|_, it| it.last_use == u64::MAX);
+        self.entries.shrink_to_fit();
+        self.bytes = self.entries.keys().map(|key| ENTRY_BYTES + key.len()).sum();
+    }
+
     /// Removes the half that was used longest ago, if the table is full.
     #[inline]
     pub fn evict(&mut self) {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use broker::id::SessionId;
 use broker::topology::{Pattern, Router, TopologyScope};
 use declarations::resource::Resource;
 
@@ -103,5 +104,35 @@ impl Rights {
         };
         let vhost = cx.topology.namespace_name(cx.names.namespace());
         Some(grants.in_vhost(vhost, self.mqtt_rules().map(|it| it.device())))
+    }
+}
+
+/// The rights for a will, which is checked after its connection has ended.
+impl Rights {
+    /// Keeps the decisions of [`Rehearsal::keep_following`](super::Rehearsal::keep_following) until
+    /// [`Context::forget_decisions`]. Their answers still reach the front end as `rights_decided`.
+    pub fn outlast_connection(&self, cx: &Context<'_>) {
+        cx.decisions.outlast(self.session);
+    }
+
+    /// Whether the backend is being asked again about a decision that a check has found too old.
+    pub fn is_renewing(&self, cx: &Context<'_>) -> bool {
+        cx.decisions.is_renewing(self.session)
+    }
+
+    /// Whether the last decisions of a backend permit a message with this key. Asks nothing.
+    pub fn has_permitted_key(&self, exchange: &str, key: &str, cx: &Context<'_>) -> bool {
+        let rights = [
+            WantedRight::Exchange(Action::Write, exchange),
+            WantedRight::Topic(Action::Write, exchange, key),
+        ];
+        (rights.into_iter()).all(|right| cx.decisions.has_permitted(self.session, right))
+    }
+}
+
+impl Context<'_> {
+    /// Ends [`Rights::outlast_connection`].
+    pub fn forget_decisions(&self, session: SessionId) {
+        self.decisions.forget(session);
     }
 }
