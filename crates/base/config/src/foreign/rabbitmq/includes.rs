@@ -1,7 +1,8 @@
 //! The lines of a `rabbitmq.conf` that name other files: `include PATTERN`, and the value `$(<FILE)`.
 //!
 //! As in RabbitMQ, a path is relative to the file that has it, `*` works in its last part only, matching files are read
-//! in the order of their names at the place of the line, and a pattern need not match any.
+//! in the order of their names at the place of the line, and a pattern need not match any. `?` works like `*`, for one
+//! character; RabbitMQ does not start with it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,7 @@ use crate::{ConfigError, text_file};
 const DEPTH_MAX: usize = 16;
 /// All reads that one file causes.
 const FILES_MAX: usize = 256;
+const WILDCARDS: [char; 2] = ['*', '?'];
 
 #[derive(Default)]
 struct Includes {
@@ -118,7 +120,7 @@ fn canonical(path: &Path) -> PathBuf {
 /// searched is returned itself, so that reading it reports the cause.
 fn matching(pattern: &Path) -> Vec<PathBuf> {
     let name = pattern.file_name().unwrap_or_default().to_string_lossy();
-    if !name.contains('*') {
+    if !name.contains(WILDCARDS) {
         let is_missing = pattern.try_exists().is_ok_and(|exists| !exists);
         return Vec::from_iter((!is_missing).then(|| pattern.into()));
     }
@@ -135,21 +137,34 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// `pattern` has at least one `*`.
 fn matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let (first, last) = (
-        parts.next().unwrap_or_default(),
-        parts.next_back().unwrap_or_default(),
-    );
-    let middle = name
-        .strip_prefix(first)
-        .and_then(|rest| rest.strip_suffix(last));
-    middle.is_some_and(|middle| {
-        parts
-            .try_fold(middle, |rest, part| Some(rest.split_once(part)?.1))
-            .is_some()
-    })
+    let name = Vec::from_iter(name.chars());
+    // For each length, whether the pattern so far matches that much of the name.
+    let mut reached = Vec::from_iter((0..=name.len()).map(|length| length == 0));
+    for wanted in pattern.chars() {
+        let mut next = vec![wanted == '*' && reached[0]];
+        for (at, found) in name.iter().enumerate() {
+            next.push(match wanted {
+                '*' => next[at] || reached[at + 1],
+                '?' => reached[at],
+                _ => reached[at] && wanted == *found,
+            });
+        }
+        reached = next;
+    }
+    reached[name.len()]
+}
+
+/// Why a pattern has found no file.
+pub(super) fn reason_for_none(pattern: &str) -> &'static str {
+    let (folder, _) = pattern.rsplit_once('/').unwrap_or_default();
+    if folder.contains(WILDCARDS) {
+        "as in RabbitMQ, a wildcard works only in the last part of the path"
+    } else if pattern.contains(['[', '{']) {
+        "no file has this name, and only * and ? are wildcards"
+    } else {
+        "no file matches it"
+    }
 }
 
 #[cfg(test)]
@@ -195,6 +210,20 @@ mod tests {
             "rabbitmq.conf:4: include missing.conf is without effect: no file matches it",
         ] {
             assert!(told.contains(expected), "{told}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_without_files_has_its_true_reason() {
+        for (pattern, expected) in [
+            ("parts/?.conf", "is taken as the lines of 1 file"),
+            ("*/a.conf", "a wildcard works only in the last part"),
+            ("parts/[ab].conf", "only * and ? are wildcards"),
+        ] {
+            let main = format!("include {pattern}");
+            let config = load(&[("rabbitmq.conf", &*main), ("parts/a.conf", "heartbeat = 2")]);
+            let told = Vec::from_iter(config.unwrap().foreign.keys.iter().map(ToString::to_string));
+            assert!(told.iter().any(|it| it.contains(expected)), "{told:?}");
         }
     }
 
@@ -252,6 +281,9 @@ mod tests {
             ("a*b*b", "abb", true),
             ("*b*a*", "ab", false),
             ("*.conf", "a.conf.bak", false),
+            ("?.conf", "é.conf", true),
+            ("?.conf", "ab.conf", false),
+            ("*?", "", false),
         ] {
             assert_eq!(matches(pattern, name), expected, "{pattern} {name}");
         }

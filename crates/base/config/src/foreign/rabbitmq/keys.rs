@@ -207,7 +207,9 @@ impl<'a> ConfTranslator<'a> {
         let taken = match line.syntax {
             LineSyntax::Conf => return self.take(line).unwrap_or_else(KeyOutcome::Refused),
             LineSyntax::Include { files: 0 } => {
-                return KeyOutcome::WithoutEffect("no file matches it".into());
+                return KeyOutcome::WithoutEffect(
+                    super::includes::reason_for_none(&line.value).into(),
+                );
             }
             LineSyntax::Include { files: 1 } => {
                 return KeyOutcome::Taken("the lines of 1 file".into());
