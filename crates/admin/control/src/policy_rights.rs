@@ -2,7 +2,7 @@
 //!
 //! The tag `policymaker` permits limits and times for all objects of a virtual host, as in RabbitMQ. A target for
 //! their messages needs the permissions that a declaration with this target would need, for every name that the
-//! policy can match.
+//! policy can match. It must not get messages whose topics the user may not read.
 
 use broker::topology::{Action, PolicySpec};
 use declarations::resource::Resource;
@@ -20,6 +20,24 @@ pub(crate) fn check(policy: &PolicySpec, rights: &StoredRights<'_>) -> Result<()
         return Err(ControlError::Forbidden(format!(
             "this policy sends messages elsewhere, so user \"{}\" needs the read permission for every name that \
              \"{}\" can match",
+            rights.user().name(),
+            policy.pattern
+        )));
+    }
+    let redirects_queues = options.dead_letter_address.is_some()
+        || options.dead_letter_key.is_some()
+        || options.subqueues.is_some();
+    let hidden = if redirects_queues && rights.can_match_hidden_queue(&policy.pattern) {
+        Some("the queue of a subscription; begin it with ^ and the start of the names")
+    } else if options.alternate.is_some() && rights.can_match_hidden_keys(&policy.pattern) {
+        Some("an exchange with other topics")
+    } else {
+        None
+    };
+    if let Some(hidden) = hidden {
+        return Err(ControlError::Forbidden(format!(
+            "this policy sends messages elsewhere, user \"{}\" may read only some topics, and \"{}\" can match \
+             {hidden}",
             rights.user().name(),
             policy.pattern
         )));

@@ -9,7 +9,7 @@ const SESSION_SUFFIX: &str = "qos1";
 /// RabbitMQ keeps the subscriptions with QoS 0 in a second queue.
 const TRANSIENT_SUFFIX: &str = "qos0";
 /// Reserved, so that no client of another protocol can declare such a queue.
-const SHARED_PREFIX: &str = "amq.mqtt.";
+pub const SHARED_PREFIX: &str = "amq.mqtt.";
 /// No client of MQTT can publish to such a key.
 pub const MEMBERSHIP_PREFIX: &str = "$share.";
 /// What AMQP 0-9-1 can name.

@@ -133,6 +133,24 @@ fn a_policy_redirects_only_what_its_user_may_read() {
         let reply = put_policy(api, &ann, pattern, json!({ key: target }));
         assert_eq!(reply.status, status, "{pattern} {key}: {}", reply.body);
     }
+
+    let bob = add_user(api, "bob", "policymaker", ".*");
+    let topics = r#"{"exchange": "amq.topic", "write": ".*", "read": "^(?!payroll)"}"#;
+    let reply = call(api, GUEST, "PUT", "/topic-permissions/%2F/bob", topics);
+    assert_eq!(reply.status, 201, "{}", reply.body);
+    for (pattern, key, status) in [
+        ("^mqtt-subscription-bob", "dead-letter-exchange", 401),
+        ("^app|qos1$", "dead-letter-exchange", 401),
+        ("(?i)^MQTT", "dead-letter-exchange", 401),
+        ("^amq\\.mqtt", "dead-letter-exchange", 401),
+        ("^amq\\.sub\\.bob", "dead-letter-routing-key", 401),
+        ("topic", "alternate-exchange", 401),
+        ("direct", "alternate-exchange", 204),
+        ("^app", "dead-letter-exchange", 204),
+    ] {
+        let reply = put_policy(api, &bob, pattern, json!({ key: "mine" }));
+        assert_eq!(reply.status, status, "{pattern} {key}: {}", reply.body);
+    }
 }
 
 #[test]

@@ -3,10 +3,10 @@
 use broker::command_batch::{Command, ConsumerOptions};
 use broker::id::{ConsumerId, QueueId, Token};
 use broker::topology::{BindingTarget, Pattern, Queue, QueueSpec};
-use declarations::activemq::names::{SubscriptionQueue, TOPICS};
+use declarations::activemq::names::{LISTENER, SUBSCRIPTION, SubscriptionQueue, TOPICS};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
-use declarations::mqtt_queues::MqttQueue;
+use declarations::mqtt_queues::{MqttQueue, SESSION_PREFIX, SHARED_PREFIX};
 use declarations::resource::Resource;
 
 use super::{PermittedCommand, Rights, StoredRights, Waiver};
@@ -36,6 +36,12 @@ impl ConsumerPermit {
 /// each topic, so a user who may read only some topics cannot read it in any other way.
 pub(super) fn is_subscription_queue(name: &str) -> bool {
     MqttQueue::of(name).is_some() || SubscriptionQueue::of(name).is_some()
+}
+
+/// Whether the name of [such a queue](is_subscription_queue) can begin with this text.
+pub(super) fn begins_subscription_queue(text: &str) -> bool {
+    let mut prefixes = [SESSION_PREFIX, SHARED_PREFIX, SUBSCRIPTION, LISTENER].into_iter();
+    prefixes.any(|prefix| prefix.starts_with(text) || text.starts_with(prefix))
 }
 
 impl Rights {

@@ -15,10 +15,12 @@ use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::denies;
+use patterns::NamePattern;
+use patterns::budget::StepBudget;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::outside::has_topics;
-use super::queues::is_subscription_queue;
+use super::queues::{begins_subscription_queue, is_subscription_queue};
 use super::wanted_right::WantedRight;
 use crate::access::{Action, NamespaceAccess, RightsAnswer, RightsSource, User, VhostGrants};
 
@@ -207,6 +209,26 @@ impl<'t> StoredRights<'t> {
             Action::Read => &spec.read,
         };
         covers_pattern(permitted, pattern)
+    }
+
+    /// Whether a regular expression can match a subscription's queue that has topics which the user may not read.
+    pub fn can_match_hidden_queue(&self, pattern: &str) -> bool {
+        let prefix = NamePattern::stored(pattern).map(|it| it.prefix());
+        begins_subscription_queue(&prefix.unwrap_or_default()) && self.reads_only_some_keys()
+    }
+
+    /// Whether a regular expression can match an address of which the user may read only some keys.
+    pub fn can_match_hidden_keys(&self, pattern: &str) -> bool {
+        let compiled = NamePattern::stored(pattern).filter(|_| self.user.has_stored_rights());
+        let Some(compiled) = compiled else {
+            return self.reads_only_some_keys();
+        };
+        let mut budget = StepBudget::new(NamePattern::STEPS_MAX);
+        let mut permissions = self.names.topic_permissions_of(self.user.id());
+        permissions.any(|it| {
+            !covers_pattern(&it.spec.read, ".*")
+                && compiled.search(&it.spec.address, &mut budget) != Ok(false)
+        })
     }
 
     /// An address for which a topic permission excludes some keys. With `None`, any address counts.
