@@ -111,13 +111,27 @@ impl Reactor {
         }
     }
 
+    /// A member ends a link with `close_notify` only if the client has left. Otherwise the member has failed, which
+    /// must delete no durable auto-delete queue and count no failed delivery.
+    pub(super) fn dismiss_if_relay_failed(&mut self, closed: &Connection) {
+        let is_cut = closed.tls.as_ref().is_some_and(|link| link.is_cut);
+        if is_cut && closed.relayed.is_some() && closed.stage.is_open() {
+            (self.event_loop).dismiss(closed.session, "the node that relays it has failed");
+        }
+    }
+
     /// Their messages and exclusive queues must not wait for a heartbeat, which a client may have turned off.
     pub(super) fn drop_clients_of_silent_members(&mut self) {
         while let Some(member) = self.cluster.as_mut().and_then(|it| it.take_silent_relay()) {
             for slot in self.clients_of(Some(member)) {
                 let connections = &mut self.event_loop.connections;
-                if let Some(session) = connections.at(slot).map(|connection| connection.session) {
-                    connections.set_end_reason(session, "the node that relays it is silent");
+                let found = connections.at(slot);
+                if let Some((session, is_open)) = found.map(|it| (it.session, it.stage.is_open())) {
+                    let reason = "the node that relays it is silent";
+                    connections.set_end_reason(session, reason);
+                    if is_open {
+                        self.event_loop.dismiss(session, reason);
+                    }
                 }
                 self.remove_connection(slot);
             }

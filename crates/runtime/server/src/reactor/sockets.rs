@@ -375,6 +375,7 @@ impl Reactor {
         };
         let _ = self.poll.registry().deregister(connection.socket_mut());
         connection.finish_close(&mut self.scratch);
+        self.dismiss_if_relay_failed(&connection);
         self.notify_closed(&connection);
     }
 

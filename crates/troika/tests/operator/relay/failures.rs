@@ -1,6 +1,7 @@
 //! Relayed clients while nodes fall silent, are drained, or stop.
 
-use amqp::client::{declare, exclusive};
+use amqp::client::{consume, declare, exclusive};
+use amqp::{Method, TableRef};
 use rustix::process::Signal;
 
 use super::client::{DECLARED, GUEST, SteppingClient, encrypted};
@@ -98,4 +99,43 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
     let mut client = SteppingClient::guest(nodes.at(follower, "amqp"));
     nodes.processes[follower].end();
     assert!(client.reason().contains("shutdown"));
+}
+
+#[test]
+fn a_failed_follower_deletes_no_durable_auto_delete_queue() {
+    let nodes = RelayingNodes::start("");
+    // The consumer has not read its message, so its socket ends with a reset.
+    let consumer = |node: usize, queue: &str| {
+        let mut client = SteppingClient::guest(nodes.at(node, "amqp"));
+        let declaration = Method::QueueDeclare {
+            queue,
+            passive: false,
+            durable: true,
+            exclusive: false,
+            auto_delete: true,
+            nowait: false,
+            arguments: TableRef::EMPTY,
+        };
+        client.call(declaration, DECLARED);
+        client.call(consume(queue, ""), [0, 60, 0, 21]);
+        done(&nodes.dir(node), &format!("send queue://{queue} --body x"));
+        client.0.peek(&mut [0]).unwrap();
+        client
+    };
+    nodes.within_one_lead(|leader, follower| {
+        let is_deleted = || !(nodes.ask(leader, "queue list").to_string()).contains("deserted");
+        drop(consumer(follower, "deserted"));
+        nodes.until("the queue ends with a client that fails", is_deleted);
+        let closing = consumer(follower, "deserted");
+        closing.0.shutdown(std::net::Shutdown::Write).unwrap();
+        nodes.until("the queue ends with a client that leaves", is_deleted);
+
+        let _stranded = consumer(follower, "kept");
+        nodes.processes[follower].signal(Signal::KILL);
+        nodes.until("it is gone", || !accepts(nodes.at(follower, "metrics")));
+    });
+    nodes.until("the message is ready again", || {
+        let mut leaders = (0..3).filter(|node| nodes.passes(*node, "leader"));
+        leaders.any(|leader| nodes.ask(leader, "queue show kept")["queue"]["ready"] == 1)
+    });
 }

@@ -30,6 +30,8 @@ pub struct TlsStream {
     in_flight: usize,
     /// The peer will send no more.
     peer_closed: bool,
+    /// The socket has ended without the peer's `close_notify`.
+    pub is_cut: bool,
     /// The peer has violated the protocol, or its certificate was refused.
     is_failed: bool,
     /// The user that the client's certificate names. Set after the handshake.
@@ -81,6 +83,7 @@ impl TlsStream {
             is_link: false,
             in_flight: 0,
             peer_closed: false,
+            is_cut: false,
             is_failed: false,
             client_name: None,
         }
@@ -138,7 +141,15 @@ impl TlsStream {
         // At most one record remains in rustls.
         let fitting = plaintext.len().saturating_sub(RECORD_BYTES_MAX);
         let room = fitting.max(RECORDS_BYTES_MIN).min(records.len());
-        let received = socket.read(&mut records[..room])?;
+        let received = socket.read(&mut records[..room]);
+        self.is_cut |= match &received {
+            Ok(bytes) => *bytes == 0,
+            Err(error) => !matches!(
+                error.kind(),
+                io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+            ),
+        };
+        let received = received?;
         let decrypted = match self.is_failed {
             true => 0,
             false => self.decrypt(&records[..received], plaintext)?,

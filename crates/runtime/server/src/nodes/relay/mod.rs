@@ -12,6 +12,7 @@
 //! - A side is read only when the other side has taken all earlier bytes. So back-pressure passes through, and an
 //!   idle client has no buffer.
 //! - The end of one direction is passed on, and leaves the other open.
+//! - A link ends with TLS's `close_notify` only if its client has left.
 //! - A client with a [`PairTracking`] gets only whole frames, and returns to the reactor when the lead ends.
 //!
 //! Caveats: the relay knows no protocol, so only the leader can tell a client why its connection ends. Source ports

@@ -269,10 +269,13 @@ impl RelayedPair {
             self.client.flush();
         }
         if self.to_client == RelayFlow::Broken {
+            self.link.shut_down_write();
             // A reset also reaches a leader that does not read, as while publishers are blocked.
             let _ = SockRef::from(&*self.link.socket_mut()).set_linger(Some(Duration::ZERO));
         } else {
             self.client.finish_close(scratch);
+            // If the client has left, `close_notify` is sent already. Without it, the leader blames this node.
+            self.link.tls = None;
             self.link.finish_close(scratch);
         }
     }
