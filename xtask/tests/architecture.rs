@@ -76,7 +76,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "jms",
-        &["broker", "declarations", "formats", "gateway", "openwire"],
+        &[
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "openwire",
+            "stomp",
+        ],
     ),
     (
         "front-amqp",

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use broker::id::{QueueId, SessionId};
 use declarations::activemq::destination::DestinationName;
+use gateway::frontend::Peer;
+use gateway::guard::Rights;
 use openwire::{ConnectionInfo, ConsumerInfo, DestinationInfo};
+use stomp::{StompVersion, StompWriter};
 
 use crate::advisory::Advisory;
+use crate::map_forms::StompForm;
 use crate::statistics::StatisticsRequest;
 
 /// The host takes all notices when it finishes a batch. A number is that of a consumer in its connection.
@@ -14,6 +18,8 @@ pub enum ClientNotice {
     /// With the user.
     Connected(SessionId, Arc<str>, Box<ConnectionInfo>),
     Subscribed(SessionId, u64, DestinationName, Box<ConsumerInfo>),
+    /// In place of `Subscribed`, for an advisory topic.
+    Watching(SessionId, u64, Box<ForeignWatcher>),
     Unsubscribed(SessionId, u64),
     /// A temporary destination was added or removed.
     Temporary(SessionId, DestinationName, Box<DestinationInfo>),
@@ -36,3 +42,18 @@ pub struct ForeignDelivery {
     /// Its destination, if the policy there advises of slow consumers.
     pub watches_window: Option<DestinationName>,
 }
+
+/// A STOMP subscription to advisories. The host writes their frames to its connection.
+pub struct ForeignWatcher {
+    /// A binding key.
+    pub key: Box<str>,
+    /// No outside backend is asked about them.
+    pub rights: Rights,
+    pub peer: Peer,
+    pub version: StompVersion,
+    pub form: Option<StompForm>,
+    pub write_names: AdvisoryNames,
+}
+
+/// Writes the headers that name an advisory and its subscription, for its topic and a number that is not used again.
+type AdvisoryNames = Box<dyn Fn(&str, u64, &mut StompWriter<'_>)>;

@@ -21,7 +21,7 @@
 //!
 //! # Caveats
 //!
-//! Only clients of the host can watch advisories. Other front ends leave it a [`ClientNotice`].
+//! Only the host sends advisories. Other front ends leave it a [`ClientNotice`], also for a [`ForeignWatcher`].
 
 mod advisory;
 mod client_ids;
@@ -58,7 +58,7 @@ pub use advisory::messages::{MessageEvent, RoutedJmsMessage, destination_in};
 pub use advisory::{
     Advisory, AdvisorySubject, AdvisoryValue, TEMP_QUEUE, TEMP_TOPIC, consumer_topic, is_followed,
 };
-pub use client_notice::{ClientNotice, ForeignDelivery};
+pub use client_notice::{ClientNotice, ForeignDelivery, ForeignWatcher};
 pub use composite_routes::{CompositeRecord, CompositeRoutes, RoutedPart};
 pub use flow_control::system_usage::{SystemLimits, SystemStore};
 pub use flow_control::{SpaceRequest, SpaceVerdict};

@@ -9,6 +9,7 @@ use amqp::{DeliveryTag, Method};
 use declarations::rabbitmq::error::AmqpError;
 use stomp::{StompCommand, StompFrame, StompVersion};
 
+use super::advisories::ADVISORY_TAGS;
 use super::error::{AdapterError, AdapterResult};
 use super::headers::flag;
 use super::subscriptions::SettledScope;
@@ -92,8 +93,11 @@ impl StompAdapter {
                     let detail = format!("The message {text} has no subscription");
                     AdapterError::frame("Subscription not found", detail)
                 })?;
-        let delivery_tag = name.delivery_tag;
-        if subscription.settled_scope != SettledScope::Nothing
+        let is_advisory = subscription.is_watcher && name.delivery_tag >= ADVISORY_TAGS;
+        // No delivery has the tag 0.
+        let delivery_tag = if is_advisory { 0 } else { name.delivery_tag };
+        if !is_advisory
+            && subscription.settled_scope != SettledScope::Nothing
             && !subscription.unsettled.contains(&delivery_tag)
         {
             let text = format!("unknown delivery tag {delivery_tag}");

@@ -12,7 +12,8 @@
 //! | ACK, NACK | basic.ack, basic.nack |
 //! | COMMIT | the settlements of the transaction, tx.commit |
 //!
-//! ActiveMQ's features that these clients have are in `jms_client`, `jms_deliveries`, `jms_message` and `statistics`.
+//! ActiveMQ's features that these clients have are in `advisories`, `jms_client`, `jms_deliveries`, `jms_message` and
+//! `statistics`.
 //!
 //! A method that waits for the broker is a step of its frame ([`steps`]). The next frame waits for the last step.
 //!
@@ -29,6 +30,7 @@
 //! without a `receipt`, the client is not told.
 
 mod acknowledge;
+mod advisories;
 mod declaration;
 mod destination;
 mod error;

@@ -12,7 +12,7 @@ use declarations::rabbitmq::names;
 use formats::openwire::view::SENDER;
 use formats::selector::{self, CONVERTING};
 use jms::map_forms::StompForm;
-use jms::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
+use jms::{ClientNotice, STOMP_SUBSCRIPTION, stomp_subscription_queue};
 use openwire::{ConsumerInfo, DestinationKind};
 use stomp::StompFrame;
 
@@ -252,6 +252,17 @@ impl StompAdapter {
                 .map_err(|_| AdapterError::header("transformation", name))
         });
         let form = form.transpose()?.flatten();
+        let mut subscription = AdapterSubscription {
+            tag: tag.into(),
+            destination: written.into(),
+            is_of_topic: matches!(destination, RabbitmqDestination::Topic(_)),
+            settled_scope,
+            form,
+            ..AdapterSubscription::default()
+        };
+        let settings = Arc::clone(&scope.shared.stomp);
+        let route = destination.route(&settings.default_topic_exchange);
+        let watcher = self.watcher(&subscription, route, conn, scope)?;
         let queue = self.prepare_queue(frame, &destination, scope)?;
         if info.no_local {
             self.jms.has_no_local = true;
@@ -264,21 +275,23 @@ impl StompAdapter {
                 (consumer.single_active).get_or_insert(TakeOver::FromLowerPriority);
             }
         }
-        let number = self.subscriptions.add(AdapterSubscription {
-            tag: tag.into(),
-            destination: written.into(),
-            queue: Arc::clone(&queue),
-            is_of_topic: matches!(destination, RabbitmqDestination::Topic(_)),
-            settled_scope,
-            form,
-            ..AdapterSubscription::default()
-        });
+        (subscription.queue, subscription.is_watcher) = (queue, watcher.is_some());
+        let number = self.subscriptions.add(subscription);
         // A browser must see everything that this connection sent before it.
         if settled_scope == SettledScope::Nothing {
             self.steps.push_back(AdapterStep::Barrier);
         }
         self.steps.push_back(AdapterStep::Consume(number, consumer));
-        let route = destination.route(&scope.shared.stomp.default_topic_exchange);
+        if let Some(watcher) = watcher {
+            self.steps.extend([
+                // The RECEIPT precedes the advisories of what exists.
+                AdapterStep::Finish,
+                AdapterStep::Notify(ClientNotice::Watching(conn.session, number, watcher)),
+                // The notice is taken when a batch ends.
+                AdapterStep::Barrier,
+            ]);
+            return Ok(());
+        }
         if let Some(notice) = self.jms.subscribed((number, route), info, conn) {
             self.steps.push_back(AdapterStep::Notify(notice));
         }

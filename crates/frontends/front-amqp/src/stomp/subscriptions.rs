@@ -33,6 +33,8 @@ pub(super) struct AdapterSubscription {
     pub queue: Arc<str>,
     /// UNSUBSCRIBE can delete its queue.
     pub is_of_topic: bool,
+    /// It also gets advisories.
+    pub is_watcher: bool,
     pub settled_scope: SettledScope,
     pub form: Option<StompForm>,
     /// Delivery tags.
@@ -75,6 +77,11 @@ impl AdapterSubscriptions {
         (self.by_destination).insert((subscription.destination.clone(), number));
         self.by_number.insert(number, subscription);
         number
+    }
+
+    /// How many get advisories.
+    pub fn watchers(&self) -> usize {
+        self.by_number.values().filter(|it| it.is_watcher).count()
     }
 
     pub fn get_mut(&mut self, number: u64) -> Option<&mut AdapterSubscription> {

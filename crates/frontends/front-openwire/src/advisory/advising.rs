@@ -45,6 +45,8 @@ impl OpenwireConsumers {
             for (session, key) in scope.jms.watchers.of(advisory.topic()) {
                 if session == scope.session {
                     self.send_advisory(key, &advisory, audience, scope);
+                } else if scope.shared.foreign_clients.has(session) {
+                    (scope.shared).advise_foreign((session, key), &advisory, scope.cx);
                 } else {
                     scope.with_other(session, |other, scope| {
                         other
@@ -135,7 +137,7 @@ impl OpenwireConsumers {
         let message = advisory.message(
             message_id,
             target,
-            (scope.client, is_broker),
+            (scope.client.rights(), scope.client.peer(), is_broker),
             settings,
             scope.cx,
         );
@@ -237,6 +239,10 @@ impl CoordinatorScope<'_, '_> {
         let audience = AdvisoryAudience::AllWatchers(HOUSEKEEPING_SESSION);
         for advisory in advisories.into_iter().map(Into::into) {
             for (session, key) in self.jms.watchers.of(advisory.topic()) {
+                if self.shared.foreign_clients.has(session) {
+                    (self.shared).advise_foreign((session, key), &advisory, self.cx);
+                    continue;
+                }
                 self.with_other(session, |connection, scope| {
                     connection
                         .consumers

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use broker::id::SessionId;
 use declarations::activemq::destination::DestinationName;
 use formats::convert::from_openwire::STOMP_CONNECTION;
-use jms::{Advisory, ClientNotice, ForeignDelivery};
+use jms::{Advisory, ClientNotice, ConsumerKey, ForeignDelivery, ForeignWatcher};
 use openwire::{ConnectionInfo, ConsumerInfo, DestinationInfo, OpenwireCommand};
 
 use super::OpenwireAdvisory;
+use super::foreign_watchers::watcher_key;
 use crate::connection::connections::CoordinatorScope;
 use crate::plugins::statistics::{ConsumerCounts, CountedConsumer};
 
@@ -21,7 +22,10 @@ struct ForeignClient {
     user: Arc<str>,
     info: Box<ConnectionInfo>,
     consumers: BTreeMap<u64, ForeignConsumer>,
+    watchers: ForeignWatchers,
 }
+
+type ForeignWatchers = BTreeMap<ConsumerKey, Box<ForeignWatcher>>;
 
 struct ForeignConsumer {
     place: DestinationName,
@@ -42,6 +46,18 @@ impl ForeignClient {
 }
 
 impl ForeignClients {
+    pub fn has(&self, session: SessionId) -> bool {
+        self.0.contains_key(&session)
+    }
+
+    pub fn watcher(&self, session: SessionId, key: ConsumerKey) -> Option<&ForeignWatcher> {
+        self.0.get(&session)?.watchers.get(&key).map(|it| &**it)
+    }
+
+    pub fn watchers_mut(&mut self, session: SessionId) -> Option<&mut ForeignWatchers> {
+        self.0.get_mut(&session).map(|client| &mut client.watchers)
+    }
+
     /// For a new watcher.
     pub fn connection_advisories(&self) -> impl Iterator<Item = OpenwireAdvisory> {
         self.0.values().map(ForeignClient::advisory)
@@ -95,6 +111,7 @@ impl CoordinatorScope<'_, '_> {
                     user,
                     info,
                     consumers: BTreeMap::new(),
+                    watchers: BTreeMap::new(),
                 };
                 let advisory = self.jms.watchers.watch_others().then(|| client.advisory());
                 clients.insert(session, client);
@@ -115,9 +132,17 @@ impl CoordinatorScope<'_, '_> {
                 client.consumers.insert(number, consumer);
                 self.advise_all(advisory);
             }
+            ClientNotice::Watching(session, number, watcher) => {
+                self.watch_foreign(session, number, watcher);
+            }
             ClientNotice::Unsubscribed(session, number) => {
-                let client = clients.get_mut(&session);
-                if let Some(consumer) = client.and_then(|it| it.consumers.remove(&number)) {
+                let Some(client) = clients.get_mut(&session) else {
+                    return;
+                };
+                if client.watchers.remove(&watcher_key(number)).is_some() {
+                    self.jms.watchers.remove(session, watcher_key(number));
+                }
+                if let Some(consumer) = client.consumers.remove(&number) {
                     self.advise_removal(&consumer.place, &consumer.info);
                 }
             }
@@ -134,6 +159,9 @@ impl CoordinatorScope<'_, '_> {
                 let Some(client) = clients.remove(&session) else {
                     return;
                 };
+                for key in client.watchers.keys() {
+                    self.jms.watchers.remove(session, *key);
+                }
                 for consumer in client.consumers.values() {
                     self.advise_removal(&consumer.place, &consumer.info);
                 }

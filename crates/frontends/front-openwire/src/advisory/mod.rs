@@ -2,11 +2,13 @@
 
 pub(crate) mod advising;
 pub(crate) mod foreign_clients;
+mod foreign_watchers;
 pub(crate) mod messages;
 pub(crate) mod replay;
 
 use declarations::activemq::destination::{DestinationName, split_composite};
 use gateway::frontend::{Context, Peer};
+use gateway::guard::Rights;
 use jms::{Advisory, AdvisorySubject, AdvisoryValue};
 use openwire::primitive::OpenwireValue;
 use openwire::{
@@ -150,7 +152,7 @@ impl OpenwireAdvisory {
         &self,
         id: MessageId,
         target: Option<ConsumerId>,
-        (client, is_broker): (&OpenwireClientInfo, bool),
+        (rights, peer, is_broker): (&Rights, &Peer, bool),
         settings: &OpenwireSettings,
         cx: &Context<'_>,
     ) -> Message<'_> {
@@ -165,7 +167,7 @@ impl OpenwireAdvisory {
                 message.message_id.get_or_insert(id).broker_sequence_id = broker_sequence_id;
                 return message;
             }
-            _ => self.command_for(|it| self.advisory.may_name(it, client.rights(), is_broker, cx)),
+            _ => self.command_for(|it| self.advisory.may_name(it, rights, is_broker, cx)),
         };
         Message {
             kind: MessageKind::Plain,
@@ -173,7 +175,7 @@ impl OpenwireAdvisory {
             destination: Some(Destination::topic(self.topic())),
             message_id: Some(id),
             message_type: Some("Advisory".into()),
-            marshalled_properties: encoded_map(&self.properties(client.peer(), settings)),
+            marshalled_properties: encoded_map(&self.properties(peer, settings)),
             data_structure: about.map(|command| Box::new(command.into())),
             target_consumer_id: target,
             broker_in_time: cx.now.0.cast_signed(),

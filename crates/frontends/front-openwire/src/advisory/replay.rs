@@ -7,13 +7,14 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use broker::id::SessionId;
-use broker::topology::Pattern;
+use broker::topology::{Pattern, TopologyScope};
 use declarations::activemq::destination::{DestinationName, pattern};
 use jms::{Advisory, ConsumerKey, HOUSEKEEPING_SESSION, JmsState};
 use openwire::ConsumerInfo;
 
 use super::advising::AdvisoryAudience;
 use super::{OpenwireAdvisory, announced};
+use crate::connection::client::OpenwireClientInfo;
 use crate::connection::connections::ServedConnection;
 use crate::consume::consumers::OpenwireConsumers;
 use crate::coordinator::OpenwireCoordinator;
@@ -76,6 +77,66 @@ fn foreign_demand(
     (shared.networks.local_demand()).chain(shared.foreign_clients.consumers())
 }
 
+/// The parts of a connection that a new watcher is told of.
+pub(super) struct ListedConnection<'a> {
+    client: &'a OpenwireClientInfo,
+    is_dialled: bool,
+    sessions: &'a OpenwireSessions,
+    consumers: &'a OpenwireConsumers,
+    forwarder: Option<&'a Forwarder>,
+}
+
+impl<'a> ListedConnection<'a> {
+    pub fn of(served: &'a ServedConnection) -> ListedConnection<'a> {
+        ListedConnection {
+            client: &served.client,
+            is_dialled: served.wire.is_dialled(),
+            sessions: &served.connection.sessions,
+            consumers: &served.connection.consumers,
+            forwarder: served.connection.forwarder.as_deref(),
+        }
+    }
+}
+
+fn temporaries(shared: &OpenwireCoordinator) -> Vec<OpenwireAdvisory> {
+    let infos = shared.temporary_infos.values();
+    Vec::from_iter(infos.map(OpenwireAdvisory::of_temporary))
+}
+
+/// The advisories of all that exists. Some of them can have topics that the watcher does not want.
+pub(super) fn existing<'a>(
+    wants: impl Fn(&str) -> bool + Copy,
+    connections: impl Iterator<Item = ListedConnection<'a>>,
+    lists_consumers: bool,
+    shared: &OpenwireCoordinator,
+    jms: &mut JmsState,
+    names: TopologyScope<'_>,
+) -> Vec<OpenwireAdvisory> {
+    let mut all = temporaries(shared);
+    let destinations = jms.existing_destinations(wants, names);
+    all.extend(destinations.into_iter().map(OpenwireAdvisory::from));
+    for listed in connections {
+        if listed.client.is_authenticated() && !listed.is_dialled {
+            all.push(OpenwireAdvisory::of_connection(listed.client));
+        }
+        if lists_consumers {
+            let demand = listed.consumers.with_demand(listed.forwarder);
+            all.extend(consumer_advisories(demand, wants, jms));
+        }
+        for info in listed.sessions.producers().map(|producer| &producer.info) {
+            let places = announced(info.destination.as_ref());
+            let advisories = places.iter().map(|it| jms.advisory_of_producer(it));
+            let wanted = advisories.filter(|it| wants(&it.topic));
+            all.extend(wanted.map(|it| OpenwireAdvisory::of_producer(it, info)));
+        }
+    }
+    all.extend(shared.foreign_clients.connection_advisories());
+    if lists_consumers {
+        all.extend(consumer_advisories(foreign_demand(shared), wants, jms));
+    }
+    all
+}
+
 impl OpenwireConsumers {
     /// The open consumers, and those that the connection's bridge has for its peer, by their destinations.
     fn with_demand<'a>(
@@ -104,50 +165,29 @@ impl OpenwireConsumers {
         }
         let patterns = Vec::from_iter(topics.iter().map(|it| Pattern::new(pattern(&it.name))));
         let wants = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
-        let temporaries = scope.shared.temporary_infos.values();
-        let mut replayed = Vec::from_iter(temporaries.map(OpenwireAdvisory::of_temporary));
         let is_for_temporaries = (topics.iter()).all(|it| Advisory::is_temporaries_topic(&it.name));
         let is_sliced = !is_for_temporaries
             && (scope.wire.network.as_ref()).is_some_and(|peer| peer.replay.is_none());
-        if !is_for_temporaries {
-            let existing = scope.jms.existing_destinations(wants, scope.cx.names);
-            replayed.extend(existing.into_iter().map(OpenwireAdvisory::from));
-            let others = scope.others.iter().map(|it| {
-                (
-                    &it.client,
-                    &it.wire,
-                    &it.connection.sessions,
-                    it.connection
-                        .consumers
-                        .with_demand(it.connection.forwarder.as_deref()),
-                )
-            });
-            let own = (
-                &*scope.client,
-                &*scope.wire,
+        let replayed = if is_for_temporaries {
+            temporaries(scope.shared)
+        } else {
+            let own = ListedConnection {
+                client: &*scope.client,
+                is_dialled: scope.wire.is_dialled(),
                 sessions,
-                self.with_demand(forwarder),
-            );
-            for (client, wire, sessions, consumers) in others.chain([own]) {
-                if client.is_authenticated() && !wire.is_dialled() {
-                    replayed.push(OpenwireAdvisory::of_connection(client));
-                }
-                if !is_sliced {
-                    replayed.extend(consumer_advisories(consumers, wants, scope.jms));
-                }
-                for info in sessions.producers().map(|producer| &producer.info) {
-                    let places = announced(info.destination.as_ref());
-                    let all = places.iter().map(|it| scope.jms.advisory_of_producer(it));
-                    let wanted = all.filter(|it| wants(&it.topic));
-                    replayed.extend(wanted.map(|it| OpenwireAdvisory::of_producer(it, info)));
-                }
-            }
-            replayed.extend(scope.shared.foreign_clients.connection_advisories());
-            if !is_sliced {
-                let demand = foreign_demand(scope.shared);
-                replayed.extend(consumer_advisories(demand, wants, scope.jms));
-            }
-        }
+                consumers: &*self,
+                forwarder,
+            };
+            let all = scope.others.iter().map(ListedConnection::of).chain([own]);
+            existing(
+                wants,
+                all,
+                !is_sliced,
+                scope.shared,
+                scope.jms,
+                scope.cx.names,
+            )
+        };
         for advisory in replayed.iter().filter(|it| wants(it.topic())) {
             self.send_advisory(key, advisory, AdvisoryAudience::NewWatcher, scope);
         }

@@ -182,7 +182,7 @@ impl StompOutput {
             frame.header("JMSXGroupID", group);
             frame.header("JMSXGroupSeq", message.group_sequence);
         }
-        self.write_content(message, subscription.form, frame, write_body);
+        write_content(message, subscription.form, frame, write_body);
         if is_automatic {
             self.subscriptions.automatic.insert(number);
             return;
@@ -194,93 +194,90 @@ impl StompOutput {
         };
         self.subscriptions.add_delivery(number, delivery);
     }
+}
 
-    /// Writes the properties and the body. `form` is the one that the subscription asks for.
-    fn write_content(
-        &self,
-        message: &Message<'_>,
-        form: Option<StompForm>,
-        mut frame: StompWriter<'_>,
-        write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
-    ) {
-        let limits = PrimitiveLimits::default();
-        let properties = message.marshalled_properties.as_deref();
-        let properties = properties.and_then(|bytes| PrimitiveMap::parse(bytes, limits).ok());
-        let own_form = || match properties?.lookup("transformation").ok()?? {
-            OpenwireValueRef::String(name) => StompForm::of_subscription(&name.to_str()).ok()?,
-            _ => None,
-        };
-        let plain = message.plain_content(INFLATED_BYTES_MAX);
-        let body = match &plain {
-            Ok(Some(plain)) => plain_body(message.kind, plain),
-            Ok(None) if message.kind == MessageKind::Map => PortableBody::Map(Vec::new()),
-            Ok(None) if message.kind == MessageKind::Bytes => {
-                PortableBody::Bytes(Cow::Borrowed(&[]))
-            }
-            Ok(None) => PortableBody::None,
-            Err(_) => {
-                frame.header(COMPRESSED, true);
-                PortableBody::Bytes(message.content.as_deref().unwrap_or_default().into())
-            }
-        };
-        // A header that describes the body, in place of a property of its name.
-        let (text, described) = match (&body, &message.data_structure) {
-            (_, Some(subject)) => {
-                let form = form.unwrap_or(StompForm::Json);
-                let described = ("transformation", form.advisory_name());
-                (advisory_forms::write(subject, form), Some(described))
-            }
-            (PortableBody::Map(entries), _) => match form.or_else(own_form) {
-                Some(form) => (
-                    map_forms::write(entries, form),
-                    Some(("transformation", form.map_name())),
-                ),
-                None => (
-                    json::of_map(entries),
-                    Some(("content-type", "application/json")),
-                ),
-            },
-            (PortableBody::List(items), _) => (
-                json::of_list(items),
+/// Writes the properties and the body. `form` is the one that the subscription asks for.
+pub(crate) fn write_content(
+    message: &Message<'_>,
+    form: Option<StompForm>,
+    mut frame: StompWriter<'_>,
+    write_body: impl FnOnce(StompWriter<'_>, StompBody<'_>),
+) {
+    let limits = PrimitiveLimits::default();
+    let properties = message.marshalled_properties.as_deref();
+    let properties = properties.and_then(|bytes| PrimitiveMap::parse(bytes, limits).ok());
+    let own_form = || match properties?.lookup("transformation").ok()?? {
+        OpenwireValueRef::String(name) => StompForm::of_subscription(&name.to_str()).ok()?,
+        _ => None,
+    };
+    let plain = message.plain_content(INFLATED_BYTES_MAX);
+    let body = match &plain {
+        Ok(Some(plain)) => plain_body(message.kind, plain),
+        Ok(None) if message.kind == MessageKind::Map => PortableBody::Map(Vec::new()),
+        Ok(None) if message.kind == MessageKind::Bytes => PortableBody::Bytes(Cow::Borrowed(&[])),
+        Ok(None) => PortableBody::None,
+        Err(_) => {
+            frame.header(COMPRESSED, true);
+            PortableBody::Bytes(message.content.as_deref().unwrap_or_default().into())
+        }
+    };
+    // A header that describes the body, in place of a property of its name.
+    let (text, described) = match (&body, &message.data_structure) {
+        (_, Some(subject)) => {
+            let form = form.unwrap_or(StompForm::Json);
+            let described = ("transformation", form.advisory_name());
+            (advisory_forms::write(subject, form), Some(described))
+        }
+        (PortableBody::Map(entries), _) => match form.or_else(own_form) {
+            Some(form) => (
+                map_forms::write(entries, form),
+                Some(("transformation", form.map_name())),
+            ),
+            None => (
+                json::of_map(entries),
                 Some(("content-type", "application/json")),
             ),
-            (PortableBody::Object(_), _) if form.is_some() => (
-                String::new(),
-                Some(("transformation-error", "Java objects are not transformed")),
-            ),
-            _ => (String::new(), None),
-        };
-        if let Some((name, value)) = described {
-            frame.header(name, value);
-        }
-        for (name, value) in properties.into_iter().flatten().map_while(Result::ok) {
-            let name = name.to_str();
-            let name = match &*name {
-                to_openwire::CONTENT_TYPE => "content-type",
-                to_openwire::CONTENT_ENCODING => "content-encoding",
-                other if VouchedName::of(other.trim()).is_some() => continue,
-                other => other,
-            };
-            if !OWN_HEADERS.contains(&name.trim()) && described.is_none_or(|(own, _)| own != name) {
-                frame.header(name, map_forms::text_of(&scalar(value)));
-            }
-        }
-        let (bytes, is_text) = match &body {
-            PortableBody::Text(own) => (own.as_bytes(), true),
-            PortableBody::Bytes(bytes) | PortableBody::Object(bytes) => (&**bytes, false),
-            PortableBody::None | PortableBody::Map(_) | PortableBody::List(_) => {
-                (text.as_bytes(), true)
-            }
-        };
-        write_body(
-            frame,
-            StompBody {
-                bytes,
-                is_text,
-                has_nul: None,
-            },
-        );
+        },
+        (PortableBody::List(items), _) => (
+            json::of_list(items),
+            Some(("content-type", "application/json")),
+        ),
+        (PortableBody::Object(_), _) if form.is_some() => (
+            String::new(),
+            Some(("transformation-error", "Java objects are not transformed")),
+        ),
+        _ => (String::new(), None),
+    };
+    if let Some((name, value)) = described {
+        frame.header(name, value);
     }
+    for (name, value) in properties.into_iter().flatten().map_while(Result::ok) {
+        let name = name.to_str();
+        let name = match &*name {
+            to_openwire::CONTENT_TYPE => "content-type",
+            to_openwire::CONTENT_ENCODING => "content-encoding",
+            other if VouchedName::of(other.trim()).is_some() => continue,
+            other => other,
+        };
+        if !OWN_HEADERS.contains(&name.trim()) && described.is_none_or(|(own, _)| own != name) {
+            frame.header(name, map_forms::text_of(&scalar(value)));
+        }
+    }
+    let (bytes, is_text) = match &body {
+        PortableBody::Text(own) => (own.as_bytes(), true),
+        PortableBody::Bytes(bytes) | PortableBody::Object(bytes) => (&**bytes, false),
+        PortableBody::None | PortableBody::Map(_) | PortableBody::List(_) => {
+            (text.as_bytes(), true)
+        }
+    };
+    write_body(
+        frame,
+        StompBody {
+            bytes,
+            is_text,
+            has_nul: None,
+        },
+    );
 }
 
 fn jms_headers(message: &Message<'_>, frame: &mut StompWriter<'_>) {

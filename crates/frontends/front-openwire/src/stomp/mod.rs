@@ -44,7 +44,7 @@ mod subscriptions;
 mod temporaries;
 mod transactions;
 
-pub(crate) use message_frame::StompBody;
+pub(crate) use message_frame::{StompBody, write_content};
 
 use openwire::{CanonicalReader, JavaString};
 use stomp::{StompDecoder, StompLimits, StompVersion};

@@ -42,6 +42,15 @@ impl Watchers {
         }
     }
 
+    /// Like [`Watchers::add`], for a name in which `#` is a wildcard, too.
+    pub fn add_binding_key(&mut self, name: &str, session: SessionId, key: ConsumerKey) {
+        if !name.split('.').any(|word| word == Pattern::MANY) {
+            return self.add(name, session, key);
+        }
+        self.wants_removals |= is_about_removals(name);
+        (self.patterns).push((Pattern::new(pattern(name)), session, key));
+    }
+
     pub fn remove(&mut self, session: SessionId, key: ConsumerKey) {
         self.patterns.retain(|(_, s, k)| (*s, *k) != (session, key));
         self.exact.retain(|_, watchers| {
