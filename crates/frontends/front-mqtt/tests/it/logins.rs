@@ -275,3 +275,46 @@ fn a_user_who_may_read_only_some_topics_cannot_name_the_queue_of_a_subscription(
         }
     }
 }
+
+/// Whether a user with this pattern for reading may bind a key over AMQP.
+fn binds(user: &str, pattern: &str, key: &str) -> bool {
+    let node = &mut harness();
+    grant(node, user, ".*", pattern);
+    let names = node.topology().scope(NamespaceId::DEFAULT);
+    let rights = StoredRights::of(names, user);
+    rights.check_key(Action::Read, "amq.topic", key).is_ok()
+}
+
+#[test]
+fn the_patterns_of_the_manual_hold_for_binding_keys() {
+    // As in RabbitMQ.
+    assert!(binds("ann.lee", r"^{username}\.", "ann.lee.#"));
+    assert!(binds("ann", r"^{username}\.", "ann.lee.#"));
+    assert!(binds("ann", "^(?!payroll)", "#"));
+    for (user, pattern, own, others) in [
+        (
+            "ann",
+            r"^{username}:\.",
+            "ann:.#",
+            ["ann.lee:.#", "ann/lee:.#", "ann.#"],
+        ),
+        (
+            "ann.lee",
+            r"^{username}:\.",
+            "ann.lee:.#",
+            ["ann:.lee.#", "ann.lee.#", "#"],
+        ),
+        (
+            "ann",
+            "^(?!payroll|[*#])",
+            "orders.#",
+            ["#", "*.june", "payroll.#"],
+        ),
+    ] {
+        assert!(binds(user, pattern, own), "{user} {own}");
+        assert!(
+            !others.iter().any(|key| binds(user, pattern, key)),
+            "{user} {pattern}"
+        );
+    }
+}
