@@ -339,7 +339,11 @@ mod tests {
         );
         assert_eq!(
             mqtt_settings(&ServerConfig::default(), &NodeIdentity::single()),
-            MqttSettings::default()
+            MqttSettings {
+                // It follows from the layout, and is no setting.
+                is_single: true,
+                ..MqttSettings::default()
+            }
         );
         assert_eq!(
             stream_settings(&ServerConfig::default()),
