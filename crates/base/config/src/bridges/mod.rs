@@ -54,8 +54,11 @@ section! {
 }
 
 impl BridgesTlsConfig {
-    /// The same settings, with the files for AMQP 1.0 in place of the usual ones.
-    pub fn for_amqp10(mut self) -> BridgesTlsConfig {
+    /// The settings for a protocol, by its name in `gateway`: its own files replace the usual ones.
+    pub fn for_protocol(mut self, protocol: &str) -> BridgesTlsConfig {
+        if protocol != "AMQP 1.0" {
+            return self;
+        }
         self.ca = self.amqp10_ca.take().or(self.ca);
         if self.amqp10_certificate.is_some() {
             (self.certificate, self.key) = (self.amqp10_certificate.take(), self.amqp10_key.take());

@@ -111,7 +111,7 @@ fn shovels_of_amqp_1_0_have_their_own_authorities_and_certificate() {
         (usual.ca.as_deref(), usual.certificate.as_deref()),
         (Some("usual.pem"), None)
     );
-    let own = usual.for_amqp10();
+    let own = usual.for_protocol("AMQP 1.0");
     assert_eq!(
         [own.ca, own.certificate, own.key].map(Option::unwrap),
         ["ca.pem", "own.pem", "key.pem"]

@@ -8,7 +8,6 @@ use config::networks::Network;
 use config::trust::{Trust, TrustedNetwork, with_remedy};
 use config::{BridgesConfig, BridgesTlsConfig, ServerConfig, is_host_name};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint, EndpointTls};
-use gateway::frontend::Protocol;
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
 const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
@@ -123,10 +122,8 @@ impl DialRules {
 
     /// What completes the TLS options of an endpoint. Trust lends the server's certificate to nobody.
     pub fn tls_defaults(&self, endpoint: &Endpoint) -> BridgesTlsConfig {
-        let mut defaults = self.config.tls.clone();
-        if endpoint.protocol == Protocol::Amqp10 {
-            defaults = defaults.for_amqp10();
-        }
+        let usual = self.config.tls.clone();
+        let mut defaults = usual.for_protocol(endpoint.protocol.name());
         if self.needs_trust(endpoint) {
             (defaults.certificate, defaults.key) = (None, None);
         }
@@ -226,6 +223,8 @@ fn is_link_local_network(network: Network) -> bool {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+
+    use gateway::frontend::Protocol;
 
     use super::*;
 
