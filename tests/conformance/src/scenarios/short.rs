@@ -43,6 +43,8 @@ pub const SHORT_RUN: &[&str] = &[
     "cluster keeps the confirmed messages of pika after kills of the leader",
     // The limits of a virtual host.
     "amqp_tenants",
+    // An outage of a login backend.
+    "logins_outage",
     // A bridge.
     "amqp_federation",
     "guide README.md",
