@@ -26,6 +26,8 @@ const PATIENCE_DIVISOR: u32 = 3;
 const REATTACHING_TIMEOUTS: u32 = 2;
 /// The consumers that one batch restores.
 const RESTORED_MAX: usize = 256;
+/// The list of a worker's events grows from here.
+const PREPARED_EVENTS_MAX: usize = 128;
 /// A registration has the id of its worker as its token.
 const RESUME: Token = Token(0);
 
@@ -400,6 +402,7 @@ impl CoreTrunks {
                     last: numbered,
                     answered,
                 });
+                batch.begin_read(frame.len());
                 batch.extend_portable(commands)?;
                 return Ok(Some(batch));
             }
@@ -457,10 +460,14 @@ impl CoreTrunks {
         records: &dyn Records,
     ) -> Vec<(SessionId, usize)> {
         let (own, mut by_worker) = (self.session, BTreeMap::<ReactorId, Vec<Event>>::new());
+        let count = events.len();
+        let with_space = || Vec::with_capacity(count.min(PREPARED_EVENTS_MAX));
         let is_taken = |it: SessionId| it == own || it.worker().is_some();
         for event in events.extract_if(.., |it| it.session().is_some_and(is_taken)) {
             match (event.session().and_then(SessionId::worker), event) {
-                (Some(worker), event) => by_worker.entry(worker).or_default().push(event),
+                (Some(worker), event) => {
+                    (by_worker.entry(worker).or_insert_with(with_space)).push(event);
+                }
                 (None, Event::Done { token, .. }) => self.take_answer(token),
                 (None, _) => {}
             }

@@ -25,6 +25,8 @@ use crate::wire::{Wire, wire_enums, wire_structs};
 
 /// A core ends a worker with another version.
 pub const VERSION: u32 = 1;
+/// The usual space for a command or an event without its record. A growing frame would be copied several times.
+const ITEM_BYTES: usize = 48;
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum ToCore<'a> {
@@ -149,7 +151,13 @@ wire_enums! {
 
 impl<'a> ToCore<'a> {
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(match self {
+            ToCore::Commands { commands, .. } => {
+                let records = commands.iter().map(|(_, it)| record_bytes(it));
+                (commands.len() + 1) * ITEM_BYTES + records.sum::<usize>()
+            }
+            _ => 0,
+        });
         self.put(&mut out);
         out
     }
@@ -169,7 +177,15 @@ impl<'a> ToCore<'a> {
 
 impl<'a> ToWorker<'a> {
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(match &self.news {
+            CoreNews::Events {
+                events, records, ..
+            } => {
+                let records = records.iter().map(|(_, it)| ITEM_BYTES + it.len());
+                (events.len() + 1) * ITEM_BYTES + records.sum::<usize>()
+            }
+            _ => 0,
+        });
         self.changed.put(&mut out);
         self.news.put(&mut out);
         out
@@ -182,6 +198,15 @@ impl<'a> ToWorker<'a> {
     /// A damaged frame does not wait.
     pub(crate) fn changed(bytes: &[u8]) -> Index {
         Index::read(&mut ByteReader::new(bytes)).unwrap_or_default()
+    }
+}
+
+pub(crate) fn record_bytes(command: &PortableCommand<'_>) -> usize {
+    match command {
+        PortableCommand::Publish {
+            logged, volatile, ..
+        } => (logged.iter().chain(volatile).map(|it| it.record.len())).sum(),
+        PortableCommand::Other(_) => 0,
     }
 }
 

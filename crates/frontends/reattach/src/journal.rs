@@ -18,12 +18,13 @@ use broker::refusal::Refusal;
 use broker::topology::TopologyChange;
 use broker::workers::{PublishNotes, Unstored};
 
+use crate::frame::record_bytes;
 use crate::sessions::SessionTable;
 
 pub(crate) type OwnedCommand = PortableCommand<'static>;
 
 /// What a command counts without its records.
-const COMMAND_BYTES: usize = 128;
+pub(crate) const COMMAND_BYTES: usize = 128;
 
 #[derive(Default)]
 pub(crate) struct Journal {
@@ -63,14 +64,7 @@ pub(crate) struct Request {
 pub(crate) type OwnAnswer = (Event, Option<(MessageRef, Vec<u8>)>);
 
 pub(crate) fn bytes_of(command: &OwnedCommand) -> usize {
-    let PortableCommand::Publish {
-        logged, volatile, ..
-    } = command
-    else {
-        return COMMAND_BYTES;
-    };
-    let copies = logged.iter().chain(volatile);
-    COMMAND_BYTES + copies.map(|it| it.record.len()).sum::<usize>()
+    COMMAND_BYTES + record_bytes(command)
 }
 
 /// The token of a command that is answered once.

@@ -24,7 +24,7 @@ use gateway::served::ServedEvents;
 
 use crate::clients::{ClientOrder, ClientReport};
 use crate::frame::{CoreNews, Registration, Step, ToCore, ToWorker, VERSION};
-use crate::journal::{Journal, bytes_of};
+use crate::journal::{COMMAND_BYTES, Journal, bytes_of};
 use crate::sessions::SessionTable;
 
 /// For how many T the sessions wait for a lead, and a frame for the own node.
@@ -492,7 +492,9 @@ impl WorkerLink {
     }
 
     fn send_commands(&mut self, changed: Index) {
-        let (mut commands, mut bytes, mut is_in_transaction) = (Vec::new(), 0, false);
+        let expected = self.journal.unsent.len().min(FRAME_BYTES / COMMAND_BYTES);
+        let (mut commands, mut bytes) = (Vec::with_capacity(expected), 0);
+        let mut is_in_transaction = false;
         while (is_in_transaction || bytes < FRAME_BYTES)
             && let Some(entry) = self.journal.unsent.pop_front()
         {

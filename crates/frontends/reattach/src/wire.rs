@@ -9,6 +9,8 @@ use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 /// The texts of refusals that a process keeps for its lifetime, and the length of each.
 const STATIC_TEXTS_MAX: usize = 1024;
 const STATIC_TEXT_BYTES_MAX: usize = 256;
+/// A longer list grows as it is read, since its count may be wrong.
+const PREPARED_ITEMS_MAX: usize = 512;
 
 pub(crate) trait Wire<'a>: Sized {
     fn put(&self, out: &mut Vec<u8>);
@@ -149,7 +151,12 @@ impl<'a, T: Wire<'a>> Wire<'a> for Vec<T> {
     }
 
     fn read(reader: &mut ByteReader<'a>) -> Result<Self, Undecodable> {
-        (0..reader.count()?).map(|_| T::read(reader)).collect()
+        let count = reader.count()?;
+        let mut items = Vec::with_capacity(count.min(PREPARED_ITEMS_MAX));
+        for _ in 0..count {
+            items.push(T::read(reader)?);
+        }
+        Ok(items)
     }
 }
 

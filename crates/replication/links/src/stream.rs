@@ -23,13 +23,35 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(1);
 
 /// Both sides have proven the secret. After an error, all calls return that error.
 pub struct LinkStream {
-    socket: BufReader<TcpStream>,
+    socket: BufReader<SharedSocket>,
     channel: Box<LinkChannel>,
     peer: LinkIdentity,
     timeout: Duration,
     failure: Option<LinkError>,
     /// The port counts its open streams by the clones of this.
     _permit: Option<Arc<()>>,
+}
+
+struct SharedSocket(Arc<TcpStream>);
+
+impl Read for SharedSocket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (&*self.0).read(buffer)
+    }
+}
+
+impl Write for SharedSocket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (&*self.0).write(bytes)
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        (&*self.0).write_vectored(parts)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl LinkStream {
@@ -112,7 +134,7 @@ impl LinkStream {
     ) -> Result<LinkStream, LinkError> {
         socket.set_nonblocking(false).map_err(LinkError::lost)?;
         let mut stream = LinkStream {
-            socket: BufReader::with_capacity(READ_BYTES, socket),
+            socket: BufReader::with_capacity(READ_BYTES, SharedSocket(Arc::new(socket))),
             channel: Box::new(channel),
             peer,
             timeout,
@@ -130,13 +152,18 @@ impl LinkStream {
 
     /// `None` if the connection has ended.
     pub fn peer_address(&self) -> Option<SocketAddr> {
-        self.socket.get_ref().peer_addr().ok()
+        self.socket.get_ref().0.peer_addr().ok()
+    }
+
+    /// Shutting it down ends a wait for a frame.
+    pub fn socket(&self) -> Arc<TcpStream> {
+        Arc::clone(&self.socket.get_ref().0)
     }
 
     /// The longest wait for one read or write. An accepted stream begins with 2T.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout.max(TIMEOUT_MIN);
-        let socket = self.socket.get_ref();
+        let socket = &self.socket.get_ref().0;
         let reading = socket.set_read_timeout(Some(self.timeout));
         if let Err(error) = reading.and(socket.set_write_timeout(Some(self.timeout))) {
             self.failure.get_or_insert(LinkError::lost(error));
@@ -178,7 +205,7 @@ impl LinkStream {
 
     /// Whether the connection is open, and nothing has arrived since the last frame. It does not wait.
     pub fn is_idle(&self) -> bool {
-        let socket = self.socket.get_ref();
+        let socket = &self.socket.get_ref().0;
         let peeked = socket.set_nonblocking(true).map(|()| socket.peek(&mut [0]));
         let is_silent = matches!(peeked, Ok(Err(error)) if error.kind() == ErrorKind::WouldBlock);
         let is_blocking = socket.set_nonblocking(false).is_ok();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use links::{LinkError, LinkStream};
 
 use super::frame::{ExchangeFrame, FRAME_BYTES_MAX};
-use super::{CHECK_INTERVAL, Forwarding, UNUSED_MAX};
+use super::{Forwarding, UNUSED_MAX};
 use crate::mailbox::{LoopEnded, NodeRole};
 
 /// The other member passes parts on at the pace of its client, which may pause for 60 seconds.
@@ -67,16 +67,14 @@ impl IncomingExchange<'_> {
     }
 
     fn wait(&mut self, time: Duration) -> Result<Vec<u8>, ExchangeFailure> {
-        let began = Instant::now();
-        while began.elapsed() < time && !self.forwarding.locked().is_closed {
-            if let Some(frame) = self
-                .stream
-                .receive_within(FRAME_BYTES_MAX, CHECK_INTERVAL)?
-            {
-                return Ok(frame);
-            }
+        let socket = self.stream.socket();
+        match &mut *self.forwarding.locked() {
+            state if state.is_closed => return Err(ExchangeFailure::Broken),
+            state => state.waiting.push(Arc::clone(&socket)),
         }
-        Err(ExchangeFailure::Broken)
+        let frame = self.stream.receive_within(FRAME_BYTES_MAX, time);
+        (self.forwarding.locked().waiting).retain(|it| !Arc::ptr_eq(it, &socket));
+        frame?.ok_or(ExchangeFailure::Broken)
     }
 
     /// The name of the member that asks.

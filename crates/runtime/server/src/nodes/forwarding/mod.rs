@@ -15,6 +15,7 @@ mod incoming;
 mod outgoing;
 
 use std::collections::HashMap;
+use std::net::{Shutdown, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,8 @@ struct ForwardingState {
     outdated: Vec<String>,
     /// By the first frame of a request.
     services: HashMap<ExchangeFrame, AnswerMember>,
+    /// Their threads wait for a frame of another member.
+    waiting: Vec<Arc<TcpStream>>,
     is_closed: bool,
 }
 
@@ -105,7 +108,11 @@ impl Forwarding {
             ..ForwardingState::default()
         };
         // The services have references to this.
-        let _services = std::mem::replace(&mut *self.locked(), closed);
+        let last = std::mem::replace(&mut *self.locked(), closed);
+        for socket in &last.waiting {
+            // The other member may have closed it.
+            let _ = socket.shutdown(Shutdown::Both);
+        }
     }
 
     fn locked(&self) -> MutexGuard<'_, ForwardingState> {
