@@ -1072,6 +1072,8 @@ export interface LongestQueues {
 export interface MemberRow {
   /** `memory`, `disk`, `suspended`, `stopped`, `damage` or `damaged_end`. */
   alarms: string[];
+  /** Its `[amqp]` or `[interceptors]` differ, so its AMQP clients end with this leader. Only the leader knows. */
+  amqp_settings_differ: boolean;
   /** How far its clock is ahead of that of the node that answers. */
   clock_offset_ms: number | null;
   digest: DigestState;

@@ -222,6 +222,9 @@ fn cells(member: &MemberRow) -> Vec<String> {
     });
     let differs = (member.file_differs == Some(true))
         .then(|| "its shared settings are not in effect".to_owned());
+    let ends = (member.amqp_settings_differ).then(|| {
+        "its [amqp] or [interceptors] differ, so an election closes its clients".to_owned()
+    });
     let silence = member.silent_ms.map(|ms| {
         let ago = humantime::format_duration(Duration::from_secs(ms / 1000));
         format!("last heard {ago} ago")
@@ -233,6 +236,7 @@ fn cells(member: &MemberRow) -> Vec<String> {
         .chain(silence)
         .chain(alarms)
         .chain(differs)
+        .chain(ends)
         .collect();
     let version = member.version.as_ref().zip(member.machine_version);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());

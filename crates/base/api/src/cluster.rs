@@ -14,6 +14,9 @@ use crate::request::{AlarmResource, ControlRequest};
 pub const DAMAGE_ALARM: &str = "damage";
 /// In [`MemberRow::alarms`]: the end of its log was damaged, and it has not caught up.
 pub const DOUBT_ALARM: &str = "damaged_end";
+/// In [`ClusterStatus::alarms`].
+pub const BLOCKED_ALARM: &str =
+    "publishers are blocked: the leader or too many voters have an alarm";
 
 /// Every node tells its status. The leader executes the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -133,6 +136,8 @@ pub struct MemberRow {
     pub clock_offset_ms: Option<i64>,
     /// Whether the shared settings in its file are not those in effect.
     pub file_differs: Option<bool>,
+    /// Its `[amqp]` or `[interceptors]` differ, so its AMQP clients end with this leader. Only the leader knows.
+    pub amqp_settings_differ: bool,
     /// The clients that it passes to the leader. Only the leader counts them.
     pub relayed_connections: u64,
     /// Of its program, when it was last heard.
@@ -309,6 +314,15 @@ impl MemberRow {
         self.has_data() && self.is_connected && self.lag_reason.is_none()
     }
 
+    /// Whether it stores no further entries.
+    fn is_stuck(&self) -> bool {
+        use LagCode::{BelowFloor, DiskFull, DiskStalled, LinkStalled};
+        matches!(
+            self.lag_code,
+            Some(DiskFull | BelowFloor | DiskStalled | LinkStalled)
+        )
+    }
+
     /// Whether it has reported damage that is not healed.
     pub fn is_damaged(&self) -> bool {
         self.has_alarm(DAMAGE_ALARM) || self.has_alarm(DOUBT_ALARM)
@@ -393,7 +407,11 @@ impl ClusterStatus {
             .members
             .iter()
             .filter(|member| member.name == self.name);
-        own.any(|member| member.is_voter && member.is_connected)
+        let voters = self.members.iter().filter(|member| member.is_voter);
+        let has_majority = self.pair.is_none()
+            && !self.relies_on_witness
+            && self.storing_voters() > voters.count() / 2;
+        own.any(|it| it.is_voter && it.is_connected && !(it.is_stuck() && has_majority))
             && self.spare_voters().unwrap_or(0) == 0
     }
 
@@ -405,9 +423,18 @@ impl ClusterStatus {
         let voters = self.members.iter().filter(|member| member.is_voter);
         let counts = |member: &&MemberRow| member.is_connected && !member.has_alarm(DOUBT_ALARM);
         let connected = voters.clone().filter(counts).count();
-        let spare = connected.checked_sub(voters.count() / 2 + 1);
-        let spare = spare.filter(|_| !self.awaits_newer_log)?;
-        Some(if self.relies_on_witness { 0 } else { spare })
+        let majority = voters.count() / 2 + 1;
+        let spare = match self.relies_on_witness {
+            true => 0,
+            false => self.storing_voters().saturating_sub(majority),
+        };
+        (connected >= majority && !self.awaits_newer_log).then_some(spare)
+    }
+
+    /// A stuck member still votes, but no confirm can count on it.
+    fn storing_voters(&self) -> usize {
+        let voters = (self.members.iter()).filter(|it| it.is_voter && it.is_connected);
+        (voters.filter(|it| !it.has_alarm(DOUBT_ALARM) && !it.is_stuck())).count()
     }
 
     /// How many disks have a confirm that counts the witness, in words.
@@ -570,6 +597,33 @@ mod tests {
             };
             let text = status.assess_next_failure();
             assert!(text.starts_with(expected), "{members}: {text}");
+        }
+    }
+
+    #[test]
+    fn beside_a_full_disk_only_its_own_node_may_stop() {
+        // `F` is full, and the first node answers.
+        for (members, spare, is_critical) in [
+            ("VVV", 1, false),
+            ("VVF", 0, true),
+            ("FVV", 0, false),
+            ("FFV", 0, true),
+            ("VVVVF", 1, false),
+        ] {
+            let row = |(at, letter): (usize, char)| MemberRow {
+                name: at.to_string(),
+                is_voter: true,
+                is_connected: true,
+                lag_code: (letter == 'F').then_some(LagCode::DiskFull),
+                ..MemberRow::default()
+            };
+            let status = ClusterStatus {
+                name: "0".into(),
+                members: members.chars().enumerate().map(row).collect(),
+                ..ClusterStatus::default()
+            };
+            let found = (status.spare_voters(), status.is_critical());
+            assert_eq!(found, (Some(spare), is_critical), "{members}");
         }
     }
 

@@ -630,6 +630,7 @@ impl Reactor {
 }
 
 fn check_alarms(monitor: &mut ResourceMonitor, engine: &BrokerEngine, now: Instant) -> Alarms {
+    monitor.follows = engine.role() == engine::EngineRole::Follows;
     monitor.store_is_full(engine.disk_full());
     monitor.set_garbage_bytes(engine.space().garbage_bytes);
     monitor.check(now, engine.held_bytes() as u64)

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use api::answer::ServerStatus;
-use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus};
+use api::cluster::{BLOCKED_ALARM, ClusterCommand, ClusterRole, ClusterStatus};
 use api::question::{NoRow, Question};
 use api::request::ControlRequest;
 use serde::de::DeserializeOwned;
@@ -90,6 +90,8 @@ fn add_members(own: &mut Option<ClusterStatus>, leaders: Option<ClusterStatus>) 
     if leaders.role != ClusterRole::Leader || leaders.term != own.term {
         return;
     }
+    // A follower has only guessed that from its own alarm.
+    (own.alarms).retain(|it| leaders.publishers_blocked || it != BLOCKED_ALARM);
     own.leaders_alarms = leaders.alarms;
     own.leaders_alarms.retain(|it| !own.alarms.contains(it));
     own.copies = leaders.copies;

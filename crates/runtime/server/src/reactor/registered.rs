@@ -30,9 +30,10 @@ const ENTRY_BYTES: u64 = 1 << 10;
 impl Reactor {
     /// When a lead is set up, before its first client. Only the leader's topology has routing rules.
     pub(super) fn begin_registered(&mut self) {
-        let Some(cluster) = &self.cluster else {
+        let Some(cluster) = &mut self.cluster else {
             return;
         };
+        cluster.relays.differing.clear();
         let engine = &mut self.event_loop.engine;
         let (node, timeout) = (engine.node(), cluster.election_timeout());
         let mut core = (node.admits_workers())
@@ -211,7 +212,16 @@ impl Reactor {
 
     fn take_readiness(&mut self, trunk: TrunkId, settings: u64, last_number: u64) {
         let registered = &mut self.event_loop.connections.registered;
-        if (self.registering.as_ref()).is_some_and(|it| it.settings == settings) {
+        let is_same = (self.registering.as_ref()).is_some_and(|it| it.settings == settings);
+        if let (Some(WorkerHome::Member(from)), Some(cluster)) =
+            (registered.home(trunk), &mut self.cluster)
+        {
+            match is_same {
+                true => cluster.relays.differing.remove(&from.number),
+                false => cluster.relays.differing.insert(from.number),
+            };
+        }
+        if is_same {
             return registered.set_readiness(trunk, WorkerReadiness::Ready(last_number));
         }
         registered.set_readiness(trunk, WorkerReadiness::Differs);

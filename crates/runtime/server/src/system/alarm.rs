@@ -97,6 +97,8 @@ pub struct ResourceMonitor {
     is_unreported: bool,
     next_check: Option<Instant>,
     store_is_full: bool,
+    /// A follower's lack of space blocks nobody while the others make a majority.
+    pub follows: bool,
     shortage: DiskShortage,
     /// Since when the disk has had enough free space while its alarm is still raised.
     disk_recovered_since: Option<Instant>,
@@ -123,6 +125,7 @@ impl ResourceMonitor {
             is_unreported: false,
             next_check: None,
             store_is_full: false,
+            follows: false,
             shortage: DiskShortage::new(config.limits.disk_cleaning_percent),
             disk_recovered_since: None,
             disk_above_limit_since: None,
@@ -330,8 +333,12 @@ impl ResourceMonitor {
                 }
                 _ => "",
             };
+            let condition = match self.follows {
+                true => " if the other members make no majority",
+                false => "",
+            };
             lines.push(format!(
-                "disk alarm, publishers blocked: {free} are free in {folder}; {reason}{kept}"
+                "disk alarm, publishers blocked{condition}: {free} are free in {folder}; {reason}{kept}"
             ));
         }
         for (is_over, name) in [

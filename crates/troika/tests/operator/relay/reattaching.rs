@@ -313,3 +313,56 @@ fn connections_end_with_the_lead_if_reattaching_is_off() {
         }
     });
 }
+
+#[test]
+fn the_leader_names_a_node_whose_clients_an_election_would_close() {
+    let nodes = RelayingNodes::start_with(|node| match node {
+        1 => ["amqp.heartbeat = 7", ""],
+        _ => ["", ""],
+    });
+    nodes.within_one_lead(|leader, _| {
+        if leader != 0 {
+            hand_over(&nodes, leader, 0);
+        }
+        nodes.until("the status marks that node alone", || {
+            let status = nodes.ask(0, "cluster status");
+            let rows = status["members"].as_array().unwrap().iter();
+            let marked = rows.filter(|it| it["amqp_settings_differ"] == true);
+            marked.map(|it| &it["name"]).eq([&nodes.name(1)])
+        });
+        assert!(done(&nodes.dir(0), "cluster status").contains("an election closes its clients"));
+    });
+}
+
+#[test]
+fn an_operator_blocks_and_frees_the_publishers_of_one_follower() {
+    let nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|leader, follower| {
+        let [mut blocked, mut free] =
+            [follower, leader].map(|node| SteppingClient::guest(nodes.at(node, "amqp")));
+        let queue = name_of(&free);
+        free.call(declare(&queue), DECLARED);
+        for resource in ["memory", "disk"] {
+            let order = |verb: &str| {
+                let words = format!("rabbitmqctl eval rabbit_alarm:{verb}");
+                done(&nodes.dir(follower), &words)
+            };
+            order(&format!(
+                "set_alarm({{{{resource_limit,{resource},node()}},[]}})."
+            ));
+            nodes.until("the follower has the alarm", || {
+                nodes.log(follower).contains(&format!("{resource} alarm"))
+            });
+            blocked.0.write_all(&message("nowhere", b"x")).unwrap();
+            blocked.wait_for(BLOCKED).unwrap();
+            free.0.write_all(&message(&queue, b"x")).unwrap();
+            free.call(get(&queue), GOT);
+            let status = done(&nodes.dir(follower), "cluster status");
+            assert!(!status.contains("the leader or too many"), "{status}");
+            order(&format!(
+                "clear_alarm({{resource_limit,{resource},node()}})."
+            ));
+            blocked.wait_for(UNBLOCKED).unwrap();
+        }
+    });
+}

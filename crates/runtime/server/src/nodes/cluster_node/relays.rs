@@ -1,6 +1,6 @@
 //! What a member knows about relays: where its own clients can go, and through which members the leader's have come.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ pub(crate) struct NodeRelays {
     /// What the links have reported in this turn.
     pub offers: Vec<RelayOffer>,
     pub dialled: Vec<(u64, Result<Box<RelayLink>, LinkError>)>,
+    /// In the last lead of this node, their workers had other settings.
+    pub differing: BTreeSet<u64>,
     /// By their numbers.
     members: BTreeMap<u64, Arc<RelayingMember>>,
     /// When the links were last read. Silence counts up to then, so a stall of this node is none.

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use api::cluster::{ClusterCounters, ClusterRole, ClusterStatus, LeaderChangeRow, MemberRow};
+use api::cluster::{
+    BLOCKED_ALARM, ClusterCounters, ClusterRole, ClusterStatus, LeaderChangeRow, MemberRow,
+};
 use cluster::{LagReason, MACHINE_VERSION_PAIR, MemberStatus, ReplicaRole, ReplicaStatus};
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole};
@@ -99,8 +101,7 @@ impl ClusterNode {
         status.publishers_blocked =
             replica.publishers_blocked && replica.failures_tolerated.is_some();
         if status.publishers_blocked {
-            let alarm = "publishers are blocked: the leader or too many voters have an alarm";
-            status.alarms.push(alarm.into());
+            status.alarms.push(BLOCKED_ALARM.into());
         }
         status.alarms.extend(self.configuration_alarms(replica));
         let members = replica.members.iter();
@@ -189,6 +190,8 @@ impl ClusterNode {
             lag_code: status.lag.map(codes::of_lag),
             clock_offset_ms: status.clock_offset_ms,
             file_differs: None,
+            amqp_settings_differ: replica.role == ReplicaRole::Leader
+                && self.relays.differing.contains(&member.number.0),
             relayed_connections: self.relays.clients_of(member.number.0) as u64,
             alarms: alarms.map(|(name, _)| name.to_owned()).collect(),
             ..MemberRow::default()

@@ -189,7 +189,7 @@ impl RegisteredWorker {
 
     /// At the end of the thread.
     pub fn close_sockets(&mut self, scratch: &mut [u8]) {
-        self.close_all("the node stops");
+        self.close_all("this node ends its part in the cluster");
         self.linger(scratch, 0);
     }
 
