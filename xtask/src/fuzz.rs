@@ -9,21 +9,24 @@
 //! An interrupted run packs nothing, and leaves its inputs to the next run.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{fs, io};
 
+use conformance::cache::CacheEntry;
 use support::corpus::{self, Corpus};
 
 pub const USAGE: &str =
     "       cargo xtask fuzz run TARGET [FLAG]... | unpack TARGET | add TARGET FILE...";
 
 pub const HELP: &str = "fuzz    works on fuzz/corpus/TARGET.txt
-        run          fuzzes for a minute, and adds failures and inputs with new coverage; needs nightly Rust
-                     and cargo-fuzz. The flags are libFuzzer's, such as -max_total_time=3600
+        run          fuzzes for a minute, and adds failures and inputs with new coverage; needs nightly Rust.
+                     The flags are libFuzzer's, such as -max_total_time=3600
         unpack       writes one file per input to target/fuzz/TARGET/corpus
         add          adds files as inputs, and replaces inputs of the same name";
 
 /// The user's flags follow these, and override them.
 const MEMORY_LIMITS: [&str; 2] = ["-rss_limit_mb=1024", "-malloc_limit_mb=64"];
+const CARGO_FUZZ: &str = "cargo-fuzz@0.13.1";
 const TIME_LIMIT: &str = "-max_total_time=60";
 
 pub fn run(words: &[&str]) -> Result<(), String> {
@@ -80,14 +83,20 @@ fn fuzz(target: &str, flags: &[&str], corpus: &mut Corpus) -> Result<(), String>
     for folder in [&candidates, &failures] {
         fs::create_dir_all(folder).map_err(in_path(folder))?;
     }
+    let program = cargo_fuzz()?;
     let artifacts = format!("-artifact_prefix={}/", failures.display());
     // libFuzzer reads both folders, and writes to the first.
     let fuzzer = |folders: [&Path; 2], mode: &str| {
         let [first, second] = folders.map(Path::to_string_lossy);
-        let mut words = vec!["+nightly", "fuzz", "run", target, &first, &second];
-        words.extend(["--", &artifacts, mode]);
-        words.extend(MEMORY_LIMITS.iter().chain(flags));
-        crate::cargo(&words)
+        let mut command = Command::new("rustup");
+        command.args(["run", "nightly"]).arg(&program);
+        command.args(["run", target, &first, &second, "--", &artifacts, mode]);
+        command.args(MEMORY_LIMITS).args(flags);
+        match command.current_dir(crate::root()).status() {
+            Ok(status) if status.success() => Ok(()),
+            Ok(status) => Err(format!("cargo-fuzz ended with {status}")),
+            Err(error) => Err(format!("rustup: {error}")),
+        }
     };
     let outcome = fuzzer([&candidates, &unpacked], TIME_LIMIT)
         .and_then(|()| fuzzer([&unpacked, &candidates], "-merge=1"));
@@ -98,6 +107,20 @@ fn fuzz(target: &str, flags: &[&str], corpus: &mut Corpus) -> Result<(), String>
         fs::remove_dir_all(folder).map_err(in_path(folder))?;
     }
     Ok(())
+}
+
+fn cargo_fuzz() -> Result<PathBuf, String> {
+    let home = CacheEntry::foreign("cargo-fuzz", CARGO_FUZZ).fill(|dir| {
+        crate::cargo(&[
+            "install",
+            "--locked",
+            "--debug",
+            CARGO_FUZZ,
+            "--root",
+            &dir.to_string_lossy(),
+        ])
+    })?;
+    Ok(home.join("bin").join("cargo-fuzz"))
 }
 
 fn folder(target: &str, name: &str) -> PathBuf {

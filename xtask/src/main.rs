@@ -8,6 +8,7 @@
 //! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
 //! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
 //! packages of a release. `hot-functions` updates a list for the linker. `soak` simulates a year of operation.
+//! `release-check` runs all that CI leaves out.
 
 mod apple;
 mod bench;
@@ -22,6 +23,7 @@ mod hot_functions;
 mod lint;
 mod package;
 mod peers;
+mod release;
 mod soak;
 mod test;
 mod tidy;
@@ -33,6 +35,7 @@ use test::TestScope;
 
 const USAGE: &str = "usage: cargo xtask check|lint
        cargo xtask test|ci [--short|--ci|--all|--long] [--filter TEXT] [--io-threads on|off|auto] [--jobs N]
+                           [--resume FILE]
        cargo xtask hot-functions
 
 check   cargo fmt --check, clippy and cargo doc with warnings denied, tidy, lint
@@ -46,6 +49,7 @@ test    runs a tier of tests; each tier includes those before it
         --filter X     the tests of --all with X in their name; a whole name finds a test of any tier
         --io-threads   the mode of all scenarios' servers; by default, half of them have I/O threads
         --jobs N       scenarios side by side
+        --resume F     leaves out what this file lists as passed, and adds to it
 ci      test --ci, format, clippy and lint, side by side; a test that this machine cannot run fails it
 hot-functions   lists the functions of a busy server, which are linked next to each other";
 
@@ -64,8 +68,10 @@ fn main() -> ExitCode {
         Some((&"differential", rest)) => differential::run(rest),
         Some((&"hot-functions", [])) => hot_functions::update(),
         Some((&"dist", rest)) => package::dist(rest),
+        Some((&"release-check", rest)) => release::run(rest),
+        Some((&"release-action", rest)) => release::run_action(rest),
         _ => Err(format!(
-            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
+            "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",
             bench::USAGE,
             bench::HELP,
             fuzz::USAGE,
@@ -75,7 +81,9 @@ fn main() -> ExitCode {
             differential::USAGE,
             differential::HELP,
             package::USAGE,
-            package::HELP
+            package::HELP,
+            release::USAGE,
+            release::HELP
         )),
     };
     match verdict {

@@ -49,6 +49,7 @@ pub mod process;
 pub mod program;
 pub mod progress;
 pub mod random;
+pub mod resume;
 pub mod run;
 pub mod scenarios;
 pub mod server;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::io_threads::IoThreads;
+use crate::resume::PassedTests;
 use crate::server::{PeerBroker, ServerPorts};
 use crate::tier::Tier;
 use crate::{hostile, random, stall};
@@ -41,6 +42,8 @@ pub struct ConformanceOptions {
     pub servers: bool,
     /// Only install the clients.
     pub install: bool,
+    /// These are not run again.
+    pub passed: PassedTests,
 }
 
 /// Many scenarios wait most of their time.
@@ -60,7 +63,7 @@ const ROUNDS_LONG: u32 = 100;
 const ROUNDS_FULL_LONG: u32 = 10;
 
 pub const USAGE: &str =
-    "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--rounds N] [--list]
+    "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--rounds N] [--list] [--resume FILE]
                    [--short | --ci | --all | --long] [--io-threads on|off|auto] [--install] [--servers]
                    [--peer amqp=PORT,openwire=PORT,nameserver=PORT] [--peer-restart COMMAND]";
 
@@ -86,6 +89,7 @@ impl ConformanceOptions {
             list: false,
             servers: false,
             install: false,
+            passed: PassedTests::default(),
         };
         let (mut restart, mut rounds) = (None, None);
         let mut words = words;
@@ -97,6 +101,7 @@ impl ConformanceOptions {
                 "--jobs" => options.jobs = number::<usize>(&word, &value()?)?.max(1),
                 "--rounds" => rounds = Some(number(&word, &value()?)?),
                 "--io-threads" => options.io_threads = Some(IoThreads::parse(&value()?)?),
+                "--resume" => options.passed = PassedTests(Some(value()?.into())),
                 "--list" => options.list = true,
                 "--servers" => options.servers = true,
                 "--install" => options.install = true,

@@ -87,7 +87,7 @@ pub fn install(options: &ConformanceOptions) -> Result<(), String> {
 
 /// Runs all scenarios that the options select.
 pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
-    let cases = chosen(options);
+    let mut cases = chosen(options);
     if cases.is_empty() {
         return Err("no scenario has such a name; --list shows them, and --long has more".into());
     }
@@ -100,7 +100,12 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
             ..CaseTotals::default()
         });
     }
+    let all = cases.len();
+    cases.retain(|case| !options.passed.contains(&case.name));
     prepare_machine(&cases)?;
+    if cases.len() < all {
+        println!("{} scenarios have passed before", all - cases.len());
+    }
     if options.tier == Tier::Long && cases.iter().any(|case| case.is_through_follower) {
         println!("{}", scenarios::follower::left_out());
     }
@@ -248,6 +253,7 @@ impl CaseRunner<'_> {
         match verdict {
             Ok(note) => {
                 totals.passed += 1;
+                self.options.passed.add(name);
                 let _ = fs::remove_dir_all(&dir);
                 println!("[{done}/{total}] ok     {ended}, CPU {cpu:.1} s{note}");
             }

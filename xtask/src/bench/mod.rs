@@ -419,6 +419,18 @@ impl BenchPlan {
     }
 }
 
+/// The subjects that have figures in the documents and start all their brokers. Each with whether the manual also
+/// shows the packaged build.
+pub fn published() -> Result<Vec<(&'static str, bool)>, String> {
+    let mut published = Vec::new();
+    for subject in BenchSubject::ALL {
+        if subject != BenchSubject::Peer && report::has_figures(subject.name())? {
+            published.push((subject.name(), report::is_in_manual(subject.name())));
+        }
+    }
+    Ok(published)
+}
+
 fn number(word: &str, value: &str) -> Result<u64, String> {
     match value.parse() {
         Ok(number) if number > 0 => Ok(number),

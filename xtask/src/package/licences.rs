@@ -14,10 +14,10 @@ use crate::{console, root};
 const FILES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 
 /// A package of others, in Rust or JavaScript.
-struct Part {
+pub struct Part {
     /// With the version.
-    name: String,
-    licence: String,
+    pub name: String,
+    pub licence: String,
     folder: PathBuf,
 }
 
@@ -33,15 +33,23 @@ impl Part {
     }
 }
 
-/// All texts, each with the packages to which it applies.
-pub fn texts() -> Result<String, String> {
+pub fn parts() -> Result<Vec<Part>, String> {
     let mut parts = crates()?;
     for folder in console::embedded_packages()? {
         let file = folder.join("package.json");
         let metadata = fs::read_to_string(&file).map_err(|error| error.to_string())?;
         parts.push(Part::new(&json(&metadata)?, folder));
     }
-    let mut text = String::from("Troika contains these packages:\n\n");
+    Ok(parts)
+}
+
+/// All texts, each with the packages to which it applies.
+pub fn texts() -> Result<String, String> {
+    let parts = parts()?;
+    let mut text = String::from(
+        "Troika contains these packages, unchanged. The source of each is in the public registry of Rust or \
+         JavaScript, under this name and version.\n\n",
+    );
     let mut names_by_text: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for part in &parts {
         text += &format!("{}: {}\n", part.name, part.licence);

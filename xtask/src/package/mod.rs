@@ -12,9 +12,9 @@
 mod contents;
 mod debian;
 pub mod files;
-mod from_source;
 mod image;
-mod licences;
+mod installed;
+pub mod licences;
 mod profile;
 mod red_hat;
 mod static_binary;
@@ -30,7 +30,7 @@ use debian::DebianCompression;
 use files::{copy, folder, written};
 use static_binary::{PROCESSORS, Processor};
 
-pub use from_source::check as install_from_source;
+pub use installed::check_from_source as install_from_source;
 pub use trial::{check_debian, check_rpm};
 
 pub const USAGE: &str = "usage: cargo xtask dist [--processor x86_64|aarch64] [--profile FILE]";
@@ -40,7 +40,7 @@ pub const HELP: &str =
         --profile FILE  that of an earlier run, in target/dist, instead of a new one";
 
 /// The version of all crates.
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Documents for readers without a checkout, and files that they refer to.
 const DOCUMENTS: [&str; 14] = [
@@ -95,7 +95,10 @@ pub fn dist(words: &[&str]) -> Result<(), String> {
             (None, None) => Some(profile::record(processor)?),
         };
         let binary = static_binary::build(processor, profile.as_deref())?;
-        archive(&binary, processor, &out)?;
+        let archive = archive(&binary, processor, &out)?;
+        if processor.emulator().is_none() {
+            installed::check_archive(&archive)?;
+        }
         debian::package(&binary, processor.debian, DebianCompression::Usual, &out)?;
         red_hat::package(&binary, processor.name, 1, &out)?;
         let image = image::save(&binary, processor, &out)?;
@@ -104,6 +107,11 @@ pub fn dist(words: &[&str]) -> Result<(), String> {
     }
     chart(&out)?;
     checksums(&out)
+}
+
+/// The binary that `dist` makes for this machine.
+pub fn packaged_binary() -> Result<PathBuf, String> {
+    Ok(static_binary::built(Processor::native()?))
 }
 
 /// The Helm chart, in the form of `helm package`. That command would write the present time into it.
@@ -120,7 +128,7 @@ fn work() -> PathBuf {
 }
 
 /// The binary with its documents, for systems that take neither package.
-fn archive(binary: &Path, processor: &Processor, out: &Path) -> Result<(), String> {
+fn archive(binary: &Path, processor: &Processor, out: &Path) -> Result<PathBuf, String> {
     let name = format!("troika-{VERSION}-{}", processor.name);
     let stage = work().join("stage").join(&name);
     let _ = fs::remove_dir_all(&stage);
@@ -131,7 +139,7 @@ fn archive(binary: &Path, processor: &Processor, out: &Path) -> Result<(), Strin
         copy(&root().join("deploy").join(file), &stage.join(to), 0o644)?;
     }
     let file = out.join(format!("{name}.tar.gz"));
-    tar(&work().join("stage"), &name, &file)
+    tar(&work().join("stage"), &name, &file).map(|()| file)
 }
 
 /// An archive that depends only on its contents and the time of the commit.

@@ -58,24 +58,31 @@ pub fn build(processor: &Processor, profile: Option<&Path>) -> Result<PathBuf, S
     compile(processor, flag.as_deref().as_slice())
 }
 
+/// The usual directory would put the build scripts among the packages.
+fn builds() -> PathBuf {
+    target().join("optimized")
+}
+
+pub fn built(processor: &Processor) -> PathBuf {
+    builds().join(processor.target).join("dist/troika")
+}
+
 /// `flags` are for the compiler.
 pub fn compile(processor: &Processor, flags: &[&str]) -> Result<PathBuf, String> {
-    // The usual directory would put the build scripts among the packages.
-    let out = target().join("optimized");
     let tools = builder()?;
     run(Command::new("rustup").args(["target", "add", processor.target]))?;
     let path = std::env::var("PATH").unwrap_or_default();
     let status = Command::new("cargo")
         .args(["zigbuild", "--profile", "dist", "--package", "troika"])
         .args(["--target", processor.target, "--target-dir"])
-        .arg(&out)
+        .arg(builds())
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
         .env("PATH", format!("{}:{path}", tools.display()))
         .env("TROIKA_VERSION", format!("{VERSION} ({})", commit()?))
         .current_dir(root())
         .status();
     match status {
-        Ok(status) if status.success() => Ok(out.join(processor.target).join("dist/troika")),
+        Ok(status) if status.success() => Ok(built(processor)),
         Ok(status) => Err(format!("cargo zigbuild ended with {status}")),
         Err(error) => Err(format!("cargo zigbuild: {error}")),
     }

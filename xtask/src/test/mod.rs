@@ -31,12 +31,14 @@ use failures::FailedScenarios;
 use options::TestOptions;
 use parts::TestPart;
 use phases::PhasePriority::{Low, Normal};
-use phases::{TestPhase, TestPhases};
+use phases::{PhasePriority, TestPhase, TestPhases};
 use rust_tests::{RustTests, RustTotals};
 use slowest::TestTimes;
 
 pub use options::TestScope;
 pub use parts::run_part;
+
+const RUST_TESTS: &str = "Rust tests";
 
 /// One run, and its results so far.
 struct TestRun<'a> {
@@ -153,14 +155,14 @@ impl TestRun<'_> {
         } else {
             Low
         };
-        let programs = match rust.is_empty() {
+        let programs = match rust.is_empty() || self.options.passed.contains(RUST_TESTS) {
             true => None,
             false => phases.run("build the Rust tests", priority, |phase| rust.build(phase)),
         };
         thread::scope(|threads| {
             if let Some(programs) = programs {
                 let run = |phase: &TestPhase| rust.run(phase, programs, &self.rust);
-                threads.spawn(|| phases.run("Rust tests", Normal, run));
+                threads.spawn(|| self.run_once(RUST_TESTS, Normal, run));
             }
             if self.options.scope == TestScope::Everything {
                 phases.run("format", Low, |phase| phase.show("cargo", FORMAT));
@@ -174,8 +176,21 @@ impl TestRun<'_> {
     fn parts(&self, parts: &[&TestPart]) {
         let troika = self.options.troika();
         for part in parts {
-            self.phases
-                .run(part.name, part.priority, |phase| part.start(phase, &troika));
+            self.run_once(part.name, part.priority, |phase| part.start(phase, &troika));
+        }
+    }
+
+    /// Runs a phase that a resumed run leaves out if it passes.
+    fn run_once(
+        &self,
+        name: &'static str,
+        priority: PhasePriority,
+        work: impl FnOnce(&TestPhase) -> Result<(), String>,
+    ) {
+        let is_whole = |phase: &TestPhase| work(phase).map(|()| phase.is_whole());
+        if self.phases.run(name, priority, is_whole) == Some(true) && self.options.filter.is_none()
+        {
+            self.options.passed.add(name);
         }
     }
 

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use conformance::resume::PassedTests;
 use conformance::tier::Tier;
 
 use super::parts::{self, TestPart};
-use crate::{USAGE, target};
+use crate::{USAGE, root, target};
 
 /// The command of a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,6 +34,7 @@ pub struct TestOptions<'a> {
     pub scope: TestScope,
     pub filter: Option<&'a str>,
     pub tier: Tier,
+    pub passed: PassedTests,
     /// The arguments with which the harness chooses the scenarios of the run.
     pub harness_words: Vec<&'a str>,
 }
@@ -40,13 +42,18 @@ pub struct TestOptions<'a> {
 impl<'a> TestOptions<'a> {
     pub fn parse(words: &[&'a str], scope: TestScope) -> Result<TestOptions<'a>, String> {
         let (mut filter, mut tier, mut harness_words) = (None, None, Vec::new());
-        let mut rest = words.iter().copied();
+        let (mut passed, mut rest) = (PassedTests::default(), words.iter().copied());
         while let Some(word) = rest.next() {
             let mut value = || rest.next().ok_or(format!("{word} needs a value\n{USAGE}"));
             match (word, Tier::from_flag(word)) {
                 (_, named @ Some(_)) => tier = tier.max(named),
                 ("--filter", _) => filter = Some(value()?),
                 ("--jobs" | "--io-threads", _) => harness_words.extend([word, value()?]),
+                ("--resume", _) => {
+                    let file = value()?;
+                    passed = PassedTests(Some(root().join(file)));
+                    harness_words.extend([word, file]);
+                }
                 _ => return Err(format!("unknown argument \"{word}\"\n{USAGE}")),
             }
         }
@@ -64,12 +71,15 @@ impl<'a> TestOptions<'a> {
             scope,
             filter,
             tier,
+            passed,
             harness_words,
         })
     }
 
     pub fn chooses(&self, part: &TestPart) -> bool {
-        part.tier <= self.tier && self.filter.is_none_or(|text| part.name.contains(text))
+        part.tier <= self.tier
+            && !self.passed.contains(part.name)
+            && self.filter.is_none_or(|text| part.name.contains(text))
     }
 
     /// The server of scenarios and packages.

@@ -51,6 +51,11 @@ impl TestPhase {
         command
     }
 
+    /// Whether the machine could run all its tests so far.
+    pub fn is_whole(&self) -> bool {
+        self.prevented.lock().expect("no panic").is_empty()
+    }
+
     /// Runs a program and shows its output.
     pub fn show(&self, program: impl AsRef<OsStr>, words: &[&str]) -> Result<(), String> {
         self.read(self.command(program).args(words), |line| println!("{line}"))

@@ -84,9 +84,9 @@ fn short(trial: &mut ClusterTrial, layout: SoakLayout) -> Result<String, String>
 
 impl SoakPlan {
     /// Installs the clients, and runs the soak with its files in the empty directory `dir`. Returns a summary.
-    pub fn run(&self, binary: &Path, dir: &Path) -> Result<String, String> {
+    pub fn run(&self, binary: &Path, dir: &Path, io_threads: IoThreads) -> Result<String, String> {
         toolchain::prepare(&SCENARIOS[0].prerequisites())?;
-        let mut cluster = TestCluster::new(binary, dir, IoThreads::Auto)?;
+        let mut cluster = TestCluster::new(binary, dir, io_threads)?;
         let verdict = self.run_on(&mut cluster);
         verdict.map_err(|reason| format!("{reason}\n{}", cluster.post_mortem()))
     }

@@ -1,14 +1,14 @@
-//! Installs the server with `cargo install`, from the checkout and from its last commit by URL, and
-//! starts it in an empty directory.
+//! Installs the server outside the checkout, without a package manager: from the archive, or with `cargo install`.
+//! Started in an empty directory, it must serve its pages and move a message.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::{commit, files, run, work};
+use super::{commit, files, run};
 use crate::peers::brokers::guarded;
 use crate::{root, target};
 
@@ -30,21 +30,39 @@ const LISTENERS: [&str; 8] = [
     "activemq-api",
 ];
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
+const BODY: &str = "the first message";
 
-pub fn check() -> Result<(), String> {
+/// A failed check keeps it.
+fn new_home() -> Result<PathBuf, String> {
+    let home = std::env::temp_dir().join(format!("troika-installed-{}", std::process::id()));
+    files::folder(&home.join("empty")).map(|()| home)
+}
+
+fn check(troika: &Path, home: &Path) -> Result<(), String> {
+    check_version(troika)?;
+    serve(troika, &home.join("empty"))?;
+    fs::remove_dir_all(home).map_err(|error| format!("{}: {error}", home.display()))
+}
+
+pub fn check_archive(archive: &Path) -> Result<(), String> {
+    let (home, mut tar) = (new_home()?, Command::new("tar"));
+    tar.args(["--extract", "--strip-components=1", "--file"]);
+    run(tar.arg(archive).current_dir(&home))?;
+    check(&home.join("troika"), &home)?;
+    println!("the archive works");
+    Ok(())
+}
+
+/// From the checkout, and from its last commit by URL.
+pub fn check_from_source() -> Result<(), String> {
     let url = format!("file://{}", root().display());
     for source in [&["--path", "crates/troika"][..], &["--git", &url, "troika"]] {
-        let home = work().join("installed");
-        let _ = fs::remove_dir_all(&home);
-        files::folder(&home.join("empty"))?;
-        let mut cargo = Command::new("cargo");
+        let (home, mut cargo) = (new_home()?, Command::new("cargo"));
         cargo.args(["install", "--locked"]).args(source);
         // Third-party crates of the release build are used again.
         cargo.arg("--target-dir").arg(target());
         run(cargo.arg("--root").arg(&home).current_dir(root()))?;
-        let troika = home.join("bin").join("troika");
-        check_version(&troika)?;
-        serve(&troika, &home.join("empty"))?;
+        check(&home.join("bin").join("troika"), &home)?;
         println!("cargo install --locked {} works", source.join(" "));
     }
     Ok(())
@@ -65,11 +83,21 @@ fn serve(troika: &Path, folder: &Path) -> Result<(), String> {
     command.args(LISTENERS.map(|listener| format!("--{listener}-port=0")));
     let started = command.current_dir(folder).stdout(Stdio::piped()).spawn();
     let mut server = started.map_err(|error| format!("{}: {error}", troika.display()))?;
-    let outcome = read_pages(&mut server);
+    let outcome = read_pages(&mut server).and_then(|()| move_message(troika, folder));
     // It may have ended already.
     let _ = server.kill();
     let _ = server.wait();
     outcome
+}
+
+fn move_message(troika: &Path, folder: &Path) -> Result<(), String> {
+    let order = |words: &[&str]| run(Command::new(troika).args(words).current_dir(folder));
+    order(&["queue", "declare", "orders"])?;
+    order(&["send", "queue://orders", "--body", BODY])?;
+    match order(&["receive", "queue://orders", "--count", "1"])? {
+        received if received.contains(BODY) => Ok(()),
+        other => Err(format!("another message was received: {other}")),
+    }
 }
 
 fn read_pages(server: &mut Child) -> Result<(), String> {
