@@ -54,9 +54,15 @@ fn as_ordinary_user(home: &Path) -> Result<Command, String> {
     if !rustix::process::geteuid().is_root() {
         return Ok(Command::new("env"));
     }
+    // Java takes the home from the list of users, so the command sees its own list.
+    let (users, shown) = (home.join("passwd"), home.display());
+    let list = format!("root:x:0:0::/:/bin/sh\nnobody:x:{NOBODY}:{NOBODY}::{shown}:/bin/sh\n");
+    fs::write(&users, list).map_err(in_path(&users))?;
     let owner = format!("{NOBODY}:{NOBODY}");
     output(Command::new("chown").args(["-R", &owner]).arg(home))?;
-    let mut command = Command::new("setpriv");
+    let mut command = Command::new("unshare");
+    let script = "mount --bind \"$0\" /etc/passwd && exec setpriv \"$@\"";
+    command.args(["--mount", "sh", "-c", script]).arg(users);
     command.args(["--reuid", NOBODY, "--regid", NOBODY, "--clear-groups"]);
     command.env("USER", "nobody");
     Ok(command)
