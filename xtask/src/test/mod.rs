@@ -25,6 +25,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use conformance::tier::Tier;
+use conformance::toolchain::CANNOT_RUN;
 
 use crate::{CLIPPY, FORMAT, target, tidy};
 use failures::FailedScenarios;
@@ -213,7 +214,9 @@ impl TestRun<'_> {
         self.phases.print();
         if !prevented.is_empty() {
             println!("not run, each with the reason and the command that mends it:");
-            prevented.iter().for_each(|test| println!("    {test}"));
+            prevented
+                .iter()
+                .for_each(|test| println!("    {CANNOT_RUN}{test}"));
         }
         self.failures.into_inner().expect("no panic").print();
         let failed = self.options.scope.failures(failed, &prevented);
