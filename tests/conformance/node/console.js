@@ -640,6 +640,8 @@ async function close_a_connection() {
   const otherChannel = await other.createChannel();
   await otherChannel.consume(queue, () => {}, { consumerTag: 'other-reader' });
   await page.goto(at('connections'));
+  // The new connection takes the first row, and so could take the link between its search and the click.
+  await page.getByRole('rowheader', { name: `:${other.connection.stream.localPort}` }).waitFor();
   await page.getByRole('link', { name: 'console-scenario' }).click();
   await page.getByRole('rowheader', { name: 'its-reader' }).waitFor();
   assert.equal(await page.getByRole('rowheader', { name: 'other-reader' }).count(), 0);
