@@ -9,11 +9,7 @@ use crate::test::harness;
 use crate::{bench, root, target};
 
 /// The tests that open the data of each release.
-const DATA_TESTS: [&str; 3] = [
-    "fixture::releases",
-    "released_members",
-    "released_protocols",
-];
+const DATA_TESTS: [&str; 3] = ["fixture::releases", "released_members", "data_of_"];
 const UPGRADED_RELEASES: [&str; 2] = ["e13c1b2e", "b3e03e10"];
 const SOAK_TIME: Duration = Duration::from_secs(3600);
 const FUZZING_TIME: &str = "-max_total_time=120";
