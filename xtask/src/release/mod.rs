@@ -26,7 +26,7 @@ pub const USAGE: &str = "       cargo xtask release-check [--only TEXT] [--again
                                  [--troika FILE] [--advisories DIR]";
 
 pub const HELP: &str =
-    "release-check   all that CI leaves out, which takes about a day; goes on where it has stopped
+    "release-check   all that CI leaves out, which takes many hours; goes on where it has stopped
         --only X        the steps with X in their name
         --again         repeats those steps from their beginning, even if they have passed
         --table         runs nothing
