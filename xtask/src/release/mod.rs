@@ -1,14 +1,15 @@
 //! `cargo xtask release-check` runs all that CI leaves out, and ends with one table.
 //!
 //! Each [step](steps) is a process with a log of its own. The [record] of their outcomes lets a later run go on with
-//! those that have not passed, also on another commit: the table names the commits of each step.
+//! those that have not passed, also on another commit: the table names the commits of each step. Runs that
+//! work side by side share the record, and each step is taken by one of them.
 
 mod dependencies;
 mod fresh_clone;
 mod record;
 mod steps;
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -74,6 +75,10 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     }
     let mut record = Record::open(dir.join("record.json"))?;
     for step in chosen.iter().filter(|_| !options.runs_nothing) {
+        let Some(_claim) = claim(&dir, &step.name)? else {
+            continue;
+        };
+        record.refresh()?;
         if options.is_repeated {
             record.forget(&step.name);
             // A first run has none.
@@ -83,6 +88,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             run_step(step, &checked_commit()?, &dir, &mut record)?;
         }
     }
+    record.refresh()?;
     let names = all.iter().map(|step| &*step.name);
     println!("\n{}", record.table(names));
     let is_open = |it| !matches!(it, Outcome::Passed | Outcome::CannotRun);
@@ -99,6 +105,17 @@ pub fn run_action(words: &[&str]) -> Result<(), String> {
         ["licences"] => dependencies::check_licences(),
         ["advisories", database @ ..] => dependencies::check_advisories(database.first().copied()),
         _ => Err(USAGE.into()),
+    }
+}
+
+/// Other runs leave the step out while the file is open. Returns nothing if one of them has it.
+fn claim(dir: &Path, step: &str) -> Result<Option<File>, String> {
+    let path = file_of(dir, step, "lock");
+    let file = File::create(&path).map_err(in_path(&path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(in_path(&path)(error)),
     }
 }
 
@@ -194,5 +211,22 @@ mod tests {
                 "1 of 5 steps have passed",
             ]
         );
+    }
+
+    #[test]
+    fn runs_side_by_side_take_different_steps_and_keep_each_others_outcomes() {
+        let dir = std::env::temp_dir().join(format!("troika-two-runs-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        let open = || Record::open(dir.join("record.json")).unwrap();
+        let (mut first, mut second) = (open(), open());
+        let claims = ["a", "a", "b"].map(|step| claim(&dir, step).unwrap());
+        first.begin("a", "aaaa").unwrap();
+        second.begin("b", "aaaa").unwrap();
+        (second.end("b", Outcome::Failed, Default::default(), vec![])).unwrap();
+        (first.end("a", Outcome::Passed, Default::default(), vec![])).unwrap();
+        let outcomes = ["a", "b"].map(|step| open().outcome(step));
+        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(claims.map(|it| it.is_some()), [true, false, true]);
+        assert_eq!(outcomes, [Outcome::Passed, Outcome::Failed]);
     }
 }

@@ -1,9 +1,10 @@
 //! The outcome of each step so far. Its file is written before and after each step.
 
+use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::iter;
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, iter};
 
 use serde_json::{Value, json};
 
@@ -38,13 +39,20 @@ pub struct Record {
 
 impl Record {
     pub fn open(file: PathBuf) -> Result<Record, String> {
-        let steps = match fs::read(&file) {
+        let steps = Value::Null;
+        let mut record = Record { file, steps };
+        record.refresh().map(|()| record)
+    }
+
+    /// Reads what other runs have added.
+    pub fn refresh(&mut self) -> Result<(), String> {
+        let steps = match fs::read(&self.file) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(std::io::Error::from),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(json!({})),
             Err(error) => Err(error),
         };
-        let steps = steps.map_err(in_path(&file))?;
-        Ok(Record { file, steps })
+        self.steps = steps.map_err(in_path(&self.file))?;
+        Ok(())
     }
 
     pub fn outcome(&self, step: &str) -> Outcome {
@@ -63,7 +71,7 @@ impl Record {
         let commits = Vec::from_iter(earlier.chain(iter::once(commit)));
         self.steps[step]["commits"] = json!(commits);
         self.steps[step]["outcome"] = Outcome::Interrupted.name().into();
-        self.save()
+        self.save(step)
     }
 
     /// `prevented` are its tests that this machine cannot run.
@@ -77,7 +85,7 @@ impl Record {
         self.steps[step]["seconds"] = (self.seconds(step) + time.as_secs()).into();
         self.steps[step]["outcome"] = outcome.name().into();
         self.steps[step]["prevented"] = prevented.into();
-        self.save()
+        self.save(step)
     }
 
     pub fn table<'a>(&self, steps: impl Iterator<Item = &'a str>) -> String {
@@ -105,8 +113,14 @@ impl Record {
         texts.filter_map(Value::as_str)
     }
 
-    /// An interruption leaves the last whole file.
-    fn save(&self) -> Result<(), String> {
+    /// Writes one step, and keeps what other runs have written. An interruption leaves the last whole file.
+    fn save(&mut self, step: &str) -> Result<(), String> {
+        let lock = self.file.with_extension("lock");
+        let held = File::create(&lock).map_err(in_path(&lock))?;
+        held.lock().map_err(in_path(&lock))?;
+        let changed = self.steps[step].take();
+        self.refresh()?;
+        self.steps[step] = changed;
         let draft = self.file.with_extension("new");
         fs::write(&draft, format!("{:#}\n", self.steps))
             .and_then(|()| fs::rename(&draft, &self.file))
