@@ -20,12 +20,17 @@ pub const USAGE: &str =
 
 pub const HELP: &str = "fuzz    works on fuzz/corpus/TARGET.txt
         run          fuzzes for a minute, and adds failures and inputs with new coverage; needs nightly Rust.
-                     The flags are libFuzzer's, such as -max_total_time=3600
+                     The flags are libFuzzer's, such as -max_total_time=3600. --sanitizer=address also
+                     checks the unsafe code of libraries, in a slower build
         unpack       writes one file per input to target/fuzz/TARGET/corpus
         add          adds files as inputs, and replaces inputs of the same name";
 
 /// The user's flags follow these, and override them.
 const MEMORY_LIMITS: [&str; 2] = ["-rss_limit_mb=1024", "-malloc_limit_mb=64"];
+/// The limit of an allocation needs some sanitizer. That for addresses slows the build and the runs severalfold, and
+/// can only find faults in `unsafe` code, which none of our decoders has.
+const SANITIZER: &str = "--sanitizer=leak";
+const ADDRESS_SANITIZER: &str = "--sanitizer=address";
 const CARGO_FUZZ: &str = "cargo-fuzz@0.13.1";
 const TIME_LIMIT: &str = "-max_total_time=60";
 
@@ -85,13 +90,17 @@ fn fuzz(target: &str, flags: &[&str], corpus: &mut Corpus) -> Result<(), String>
     }
     let program = cargo_fuzz()?;
     let artifacts = format!("-artifact_prefix={}/", failures.display());
+    let (chosen, flags): (Vec<&str>, Vec<&str>) =
+        flags.iter().partition(|it| **it == ADDRESS_SANITIZER);
+    let sanitizer = chosen.first().unwrap_or(&SANITIZER);
     // libFuzzer reads both folders, and writes to the first.
     let fuzzer = |folders: [&Path; 2], mode: &str| {
         let [first, second] = folders.map(Path::to_string_lossy);
         let mut command = Command::new("rustup");
         command.args(["run", "nightly"]).arg(&program);
-        command.args(["run", target, &first, &second, "--", &artifacts, mode]);
-        command.args(MEMORY_LIMITS).args(flags);
+        command.args(["run", sanitizer, target, &first, &second]);
+        command.args(["--", &artifacts, mode]);
+        command.args(MEMORY_LIMITS).args(&flags);
         match command.current_dir(crate::root()).status() {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(format!("cargo-fuzz ended with {status}")),
