@@ -47,8 +47,10 @@ use crate::forwarding::RequestPlace;
 use crate::rabbitmq;
 use crate::tables::{self, ServiceTables};
 
-/// More connections are closed at once.
+/// More connections wait in the socket's backlog.
 const CONNECTIONS_MAX: usize = 16;
+/// While they wait, the service looks for a free place this often.
+const FULL_PAUSE: Duration = Duration::from_millis(2);
 /// The longest request: definitions of some 100,000 queues.
 const REQUEST_BYTES_MAX: u64 = 32 << 20;
 /// A client that neither sends nor reads for this time is disconnected.
@@ -116,8 +118,18 @@ impl ControlService {
         let (ended, end) = io::pipe()?;
         let state = Arc::new(state);
         let accept = move || {
+            let mut was_full = false;
             while is_asked(&listener, &ended) {
-                accept(&listener, &state);
+                // Each thread of a connection has a reference to the state, and so has this one.
+                let is_full = Arc::strong_count(&state) > CONNECTIONS_MAX;
+                if is_full && !was_full {
+                    (state.handle).limit_met(Limit::fixed("connections of the control socket"));
+                }
+                was_full = is_full;
+                match is_full {
+                    true => thread::sleep(FULL_PAUSE),
+                    false => accept(&listener, &state),
+                }
             }
         };
         thread::Builder::new()
@@ -143,10 +155,6 @@ fn accept(listener: &UnixListener, state: &Arc<ControlState>) {
     let Ok((stream, _)) = listener.accept() else {
         return;
     };
-    // Each thread has a reference to the state, and so has the caller.
-    if Arc::strong_count(state) > CONNECTIONS_MAX {
-        return (state.handle).limit_met(Limit::fixed("connections of the control socket"));
-    }
     let state = Arc::clone(state);
     let serve = move || {
         // The client has gone, or sends no requests.

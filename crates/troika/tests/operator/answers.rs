@@ -275,3 +275,15 @@ fn only_clients_that_ask_get_the_kinds_of_errors() {
     assert_eq!(requests.map(&mut ask), exact);
     server.process.end();
 }
+
+#[test]
+fn commands_beyond_the_connections_of_the_socket_wait_for_their_turn() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, _) = start(dir.path());
+    let connect = |_| UnixStream::connect(dir.path().join("data/control.sock")).unwrap();
+    for mut socket in Vec::from_iter((0..30).map(connect)) {
+        writeln!(socket, "error_kinds").unwrap();
+        let answer = BufReader::new(socket).lines().next().unwrap();
+        assert_eq!(answer.unwrap(), r#"{"done":{}}"#);
+    }
+}
