@@ -7,6 +7,8 @@ use api::client::ControlClient;
 use config::foreign::rocketmq::{RocketmqPart, state_folder};
 use config::{ConfigError, ConfigOverride, DataDir, RabbitmqNode, ServerConfig, host_name};
 
+use crate::started_brokers;
+
 /// Where the packages install the configuration of the server.
 const INSTALLED_CONFIG: &str = "/etc/troika/troika.toml";
 
@@ -15,7 +17,14 @@ const INSTALLED_CONFIG: &str = "/etc/troika/troika.toml";
 /// `troika mqbroker` or `troika rabbitmq-server` has started.
 pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
     let runs = ControlClient::finds_server;
-    let config = match load(None, file, Vec::new()) {
+    // A broker's file is whole only with what `troika mqbroker` has added to it.
+    let started = file.and_then(started_brokers::with_file);
+    let registered = started.iter().filter(|it| !it.name_servers.is_empty());
+    let name_servers = registered.map(|it| ConfigOverride {
+        key: "rocketmq.name_servers",
+        value: it.name_servers.clone().into(),
+    });
+    let config = match load(None, file, name_servers.collect()) {
         Ok(config) => config,
         // Settings such as `cluster.role` are whole only with the defaults of that command.
         Err(error) => {
@@ -38,10 +47,12 @@ pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
         let data_dir = DataDir(former);
         return Ok(ServerConfig { data_dir, ..config });
     }
-    let of_broker = broker_at(config.listeners.remoting);
-    if config.data_dir == DataDir::default() && !config.data_dir.0.exists() && runs(&of_broker) {
-        let data_dir = DataDir(of_broker);
-        return Ok(ServerConfig { data_dir, ..config });
+    if config.data_dir == DataDir::default() && !config.data_dir.0.exists() {
+        let running = || Some(broker_at(config.listeners.remoting)).filter(|it| runs(it));
+        if let Some(of_broker) = started.map(|it| it.data_dir).or_else(running) {
+            let data_dir = DataDir(of_broker);
+            return Ok(ServerConfig { data_dir, ..config });
+        }
     }
     let is_meant = |node: &RabbitmqNode| {
         let (usual, named) = (&config.data_dir.0, node.data_dir());

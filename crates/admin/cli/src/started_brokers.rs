@@ -1,7 +1,7 @@
 //! The brokers that this user has ever started with `troika mqbroker`, so that a command finds a stopped one.
 //!
 //! ```text
-//! brokers/PORT in the state folder: a line with the data directory, then the configuration file
+//! brokers/PORT in the state folder: a line each for the data directory, the configuration file and the name servers
 //! ```
 
 use std::path::{Path, PathBuf, absolute};
@@ -14,6 +14,8 @@ use config::foreign::rocketmq::state_folder;
 pub(crate) struct StartedBroker {
     pub data_dir: PathBuf,
     pub file: PathBuf,
+    /// The file need not have them: RocketMQ's own leave them to `mqbroker -n`.
+    pub name_servers: Vec<String>,
 }
 
 fn folder() -> PathBuf {
@@ -24,8 +26,16 @@ fn folder() -> PathBuf {
 pub fn note(config: &ServerConfig, file: &Path) -> io::Result<()> {
     let (data_dir, file) = (absolute(&config.data_dir.0)?, absolute(file)?);
     fs::create_dir_all(folder())?;
-    let text = format!("{}\n{}", data_dir.display(), file.display());
+    let name_servers = config.rocketmq.name_servers.join(" ");
+    let text = format!("{}\n{}\n{name_servers}", data_dir.display(), file.display());
     fs::write(folder().join(config.listeners.remoting.to_string()), text)
+}
+
+/// The only broker that was started with this file.
+pub(crate) fn with_file(file: &Path) -> Option<StartedBroker> {
+    let (file, mut brokers) = (fs::canonicalize(file).ok()?, all());
+    brokers.retain(|it| fs::canonicalize(&it.file).is_ok_and(|it| it == file));
+    brokers.pop().filter(|_| brokers.is_empty())
 }
 
 /// Those whose data directory exists.
@@ -33,9 +43,12 @@ pub(crate) fn all() -> Vec<StartedBroker> {
     let notes = folder().read_dir().into_iter().flatten().flatten();
     let brokers = notes.filter_map(|note| {
         let text = fs::read_to_string(note.path()).ok()?;
-        let (data_dir, file) = text.split_once('\n')?;
-        let (data_dir, file) = (data_dir.into(), file.into());
-        Some(StartedBroker { data_dir, file })
+        let mut lines = text.lines();
+        Some(StartedBroker {
+            data_dir: lines.next()?.into(),
+            file: lines.next()?.into(),
+            name_servers: Vec::from_iter(lines.flat_map(str::split_whitespace).map(String::from)),
+        })
     });
     let mut brokers = Vec::from_iter(brokers.filter(|it| it.data_dir.exists()));
     brokers.sort();

@@ -429,6 +429,28 @@ fn a_stopped_slave_is_found_and_takes_over() {
 }
 
 #[test]
+fn the_file_of_a_slave_selects_it_when_only_its_command_has_the_name_servers() {
+    let pair = BrokerPair::new(13_200, "SYNC_MASTER", "");
+    let changes = [("namesrvAddr", "#"), ("storePathRootDir", "#")];
+    pair.derive("stock", "s", &changes);
+    let line = format!("mqbroker -n {} -c stock.properties", pair.names);
+    let log = pair.home.0.path().join("stock.log");
+    let start = || OperatorServer::of(pair.home.command(&line), log.clone());
+    let (mut slave, mut master) = (start(), pair.start("m"));
+    sends(pair.master, "<first>", SEND_OK);
+    master.process.kill();
+    let take_over = "troika cluster take-over --config stock.properties";
+    until("the running slave could take over", || {
+        pair.home.run(&format!("{take_over} --dry-run")).0 == 0
+    });
+    slave.process.kill();
+    assert_eq!(pair.home.run(&format!("{take_over} --yes")).0, 0);
+    let _slave = start();
+    sends(pair.slave, "<second>", SLAVE_NOT_AVAILABLE);
+    has(pair.slave, "<first>");
+}
+
+#[test]
 fn a_master_with_a_damaged_log_end_copies_its_slave_back() {
     let pair = BrokerPair::new(12_800, "SYNC_MASTER", "");
     let (_slave, mut master) = (pair.start("s"), pair.start("m"));
