@@ -143,6 +143,6 @@ fn of_bridge(action: &BridgeAction) -> &'static str {
         BridgeAction::Pause => "paused",
         BridgeAction::Resume => "resumed",
         BridgeAction::Restart(_) => "restarted",
-        BridgeAction::Skip => "skipped the refused messages of",
+        BridgeAction::Skip => "skipped the refused message of",
     }
 }

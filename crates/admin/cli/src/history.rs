@@ -16,7 +16,7 @@ use crate::failure::CommandFailure;
 /// Purged, moved and deleted messages are changes, too. Temporary objects are shown only if messages
 /// were deleted with them.
 ///
-/// Without log.audit_file, the server forgets them when it stops.
+/// Each node remembers the last changes that it has served. log.audit_file keeps all of them.
 #[derive(Args)]
 pub struct ChangesOptions {
     /// Only changes whose object, user or action contains this text

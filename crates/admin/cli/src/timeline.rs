@@ -91,6 +91,7 @@ fn describe(step: &TimelineStepRow) -> String {
     let by = who
         .as_ref()
         .map_or(String::new(), |who| format!(" by {who}"));
+    let to_whom = who.map_or(String::new(), |who| format!(" to {who}"));
     let to = match (step.exchange.as_deref(), step.routing_key.as_deref()) {
         (None, _) => String::new(),
         (Some(""), key) => format!(" to queue {}", key.unwrap_or_default()),
@@ -118,8 +119,8 @@ fn describe(step: &TimelineStepRow) -> String {
         Prepared => "its transaction is prepared".to_owned(),
         RolledBack => "its transaction is rolled back".to_owned(),
         Stored => format!("stored{within}"),
-        Delivered => format!("delivered{from} to {}", who.unwrap_or_default()),
-        Redelivered => format!("delivered again{from} to {}", who.unwrap_or_default()),
+        Delivered => format!("delivered{from}{to_whom}"),
+        Redelivered => format!("delivered again{from}{to_whom}"),
         Acknowledged => format!("acknowledged{within}{by}"),
         Rejected => format!("rejected{within}{by}"),
         Returned => format!("returned to {places}{by}"),

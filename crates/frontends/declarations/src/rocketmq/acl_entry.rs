@@ -145,7 +145,7 @@ pub fn rule_of(layer: AccessLayer, entry: &AclEntryInfo) -> Result<AccessRule, R
         return Err("The actions is empty.".into());
     }
     if !rule.allows && rule.operations.contains(&RuledOperation::List) {
-        return Err("List cannot be denied: each user with an entry sees all names".into());
+        return Err("List cannot be denied: any right for a name shows it in lists".into());
     }
     let sources = entry.source_ips.as_deref().unwrap_or_default();
     if sources.len() > SOURCES_MAX {

@@ -85,6 +85,9 @@ pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> Co
         return none("guest is an administrator with all rights");
     }
     let (name, password) = (written.0.unwrap_or(GUEST), written.1.unwrap_or(GUEST));
+    if clear_text(name).and(clear_text(password)).is_err() {
+        return none("the user is left out, because a value is encrypted");
+    }
     let is_in_variable = lines
         .get("default_user")
         .is_some_and(|line| line.place == DEFAULT_USER);

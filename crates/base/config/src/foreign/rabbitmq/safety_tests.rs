@@ -141,6 +141,12 @@ fn what_cannot_be_kept_stops_the_start() {
     }
 }
 
+#[test]
+fn an_encrypted_value_is_not_imported_as_a_password() {
+    let printed = translate("default_user = bob\ndefault_pass = encrypted:abc").to_toml();
+    assert!(!printed.contains("password ="), "{printed}");
+}
+
 /// Through the text that `troika import` prints.
 fn imported(translation: &TranslatedSettings) -> ServerConfig {
     translation.check().unwrap();

@@ -30,6 +30,8 @@ const SHOWN_CHARS_MAX: usize = 64;
 
 const UNREPLICATED: &str = "a single node has no second copy. Masters and slaves need brokerRole, and neither \
     [cluster] nor standby; for a cluster, `troika import` with the files of all brokers prints the configuration";
+const NO_ACTING_MASTER: &str = "no slave acts as the master by itself; `troika cluster take-over` promotes one, and \
+    with enableControllerMode the brokers elect one";
 const OPEN: &str = "RocketMQ clients on other machines need no credentials, because the file has no aclEnable=true; \
     [[users]] end that, unless access.anonymous_networks is set: remove it from an imported troika.toml";
 const UNCLEANED: &str = "on a full disk Troika refuses sends, while RocketMQ by default deletes the oldest messages; \
@@ -185,7 +187,10 @@ impl BrokerConfTranslator<'_> {
             return Ok(outcome);
         }
         if let Some(promise) = promise(key, value) {
-            return Ok(self.keep(promise?));
+            return Ok(match self.keep(promise?) {
+                Refused(_) if key == "enableSlaveActingMaster" => Refused(NO_ACTING_MASTER.into()),
+                outcome => outcome,
+            });
         }
         if !ignored::is_known(key) {
             return Ok(unknown(key, value));

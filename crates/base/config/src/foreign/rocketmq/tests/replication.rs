@@ -49,6 +49,7 @@ fn a_role_that_cannot_work_is_refused() {
             "SECRET_FILE",
         ),
         (sync, "standby = true", "no second copy"),
+        ("enableSlaveActingMaster=true", "", "no slave acts"),
         ("", "replication.id = 1", "above 0 for a slave"),
         ("", "replication.port = 1", "need replication.role"),
     ] {
