@@ -54,6 +54,8 @@ pub(super) fn predicate(
 }
 
 /// A term as a condition. A term without a meaning matches no message.
+///
+/// [`operand`] passes whole terms on to this function, so this one passes on only their parts.
 fn condition(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Predicate, String> {
     let ErlangTerm::Tuple(parts) = term else {
         return Ok(match term {
@@ -66,7 +68,7 @@ fn condition(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Predicate,
         return Ok(Predicate::Constant(None));
     };
     Ok(match (*operator, operands) {
-        ("ident", [_]) => Predicate::Holds(operand(term, copies)?),
+        ("ident", [ErlangTerm::Binary(name)]) => Predicate::Holds(property(name)),
         ("not", [inner]) => condition(inner, copies)?.negated(),
         ("and", [left, right]) => condition(left, copies)?.and(condition(right, copies)?),
         ("or", [left, right]) => condition(left, copies)?.or(condition(right, copies)?),
@@ -196,9 +198,7 @@ fn operand(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Operand, Str
         ErlangTerm::Atom(_) | ErlangTerm::List(_) => return Ok(Operand::Literal(Literal::Null)),
     };
     Ok(match parts {
-        [ErlangTerm::Atom("ident"), ErlangTerm::Binary(name)] => {
-            Operand::property(&String::from_utf8_lossy(name))
-        }
+        [ErlangTerm::Atom("ident"), ErlangTerm::Binary(name)] => property(name),
         [ErlangTerm::Atom("-"), inner] => Operand::Negate(Box::new(operand(inner, copies)?)),
         [ErlangTerm::Atom("+"), inner] => operand(inner, copies)?,
         [ErlangTerm::Atom(operator), left, right] => match arithmetic(operator) {
@@ -209,6 +209,10 @@ fn operand(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Operand, Str
         },
         _ => Operand::Truth(Box::new(condition(term, copies)?)),
     })
+}
+
+fn property(name: &[u8]) -> Operand {
+    Operand::property(&String::from_utf8_lossy(name))
 }
 
 fn arithmetic(operator: &str) -> Option<Arithmetic> {
@@ -297,6 +301,32 @@ mod tests {
             let predicate = parse(selector).unwrap();
             assert_eq!(predicate.matches(&SelectedMessage), matches, "{selector}");
         }
+    }
+
+    #[test]
+    fn each_operator_ends_with_operands_of_any_kind() {
+        let operators = "ident not and or is_null not_null like not_like in not_in between not_between range \
+                         = <> < + - * / other";
+        let terms = [
+            "6",
+            "a",
+            r#"<<"b">>"#,
+            "[1]",
+            "{}",
+            "{ident,6}",
+            "{range,1}",
+        ];
+        for operator in operators.split(' ') {
+            for (term, count) in terms.iter().flat_map(|it| (0..4).map(move |n| (it, n))) {
+                let tuple = format!("{{'{operator}'{}}}", format!(",{term}").repeat(count));
+                for selector in [format!("{{is_null,{tuple}}}"), tuple] {
+                    if let Err(refusal) = parse(&selector) {
+                        assert!(refusal.contains("invalid_like_pattern"), "{refusal}");
+                    }
+                }
+            }
+        }
+        assert!(!parse("{ident,6}.").unwrap().matches(&SelectedMessage));
     }
 
     #[test]
