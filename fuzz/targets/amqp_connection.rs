@@ -2,7 +2,7 @@
 //! the events must not depend on the pieces.
 
 use amqp::tune::TuneOffer;
-use amqp::{AmqpEvent, AmqpLimits, AmqpMachine, AmqpStep, FrameMax};
+use amqp::{AmqpEvent, AmqpLimits, AmqpMachine, AmqpStep, Content, FrameMax};
 
 /// Largest accepted body; far above the size of an input.
 const MESSAGE_OCTETS_MAX: u64 = 64 << 10;
@@ -74,11 +74,15 @@ fn converse(plan: u8, octets: &[u8], piece: usize) -> Vec<String> {
 }
 
 /// An error quotes the part of a frame that has arrived, which depends on the pieces. So the text
-/// has only channel and code.
+/// has only channel and code. Content has a buffer only if it came in pieces.
 fn words(event: &AmqpEvent<'_>) -> String {
     match event {
         AmqpEvent::Malformed(violation) => {
             format!("malformed {:?} {:?}", violation.channel, violation.code())
+        }
+        AmqpEvent::Content(content) => {
+            let buffer = None;
+            format!("{:?}", Content { buffer, ..*content })
         }
         event => format!("{event:?}"),
     }

@@ -40,7 +40,9 @@ pub fn run(data: &[u8]) {
         assert_eq!(decoder.decode(&input[..length - 1]), Ok(None));
         let mut again = Vec::new();
         packet.encode(decoder.version.unwrap_or(version), &mut again);
-        assert!(again.len() <= length);
+        // A server without MQTT 5 refuses it in the shorter format of 3.x.
+        let is_old_refusal = matches!(packet, MqttPacket::ConnAck(_)) && length == 4;
+        assert!(again.len() <= length || is_old_refusal);
         assert_eq!(decoder.decode(&again), Ok(Some((packet, again.len()))));
         if let MqttPacket::Connect(connect) = packet {
             decoder.version = Some(connect.version);

@@ -22,11 +22,23 @@ pub fn translate_erlang(data: &[u8]) -> Option<TranslatedSettings> {
 pub fn translate(data: &[u8]) -> Option<TranslatedSettings> {
     let text = text_file::decode(data).ok()?;
     let translation = read("rabbitmq.conf", &text)?;
-    let lines = text.lines().map(str::trim);
-    let settings = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    assert_eq!(translation.keys.len(), settings.count());
+    assert_eq!(translation.keys.len(), count_settings(&text));
     check_own_file(&translation);
     Some(translation)
+}
+
+/// A value in three quotes can have several lines.
+fn count_settings(text: &str) -> usize {
+    let (mut lines, mut count) = (text.lines().map(str::trim), 0);
+    while let Some(line) = lines.find(|line| !line.is_empty() && !line.starts_with('#')) {
+        count += 1;
+        let value = line.split_once('=').map_or("", |(_, value)| value.trim());
+        let long = value.strip_prefix("'''");
+        if long.is_some_and(|start| !start.contains("'''")) {
+            lines.find(|line| line.contains("'''"));
+        }
+    }
+    count
 }
 
 fn read(name: &str, text: &str) -> Option<TranslatedSettings> {

@@ -8,6 +8,8 @@
 //!
 //! A client of 3.x sees the reasons of MQTT 5 that its return codes stand for.
 
+use std::sync::LazyLock;
+
 use broker::id::SessionId;
 use front_mqtt::{MqttFrontend, MqttSettings};
 use gateway::frontend::{Frontend, Protocol};
@@ -43,9 +45,11 @@ pub fn frontends_with(settings: MqttSettings) -> Vec<(Protocol, Box<dyn Frontend
     frontends
 }
 
-/// Properties for a packet of a test. Their memory is never freed.
+/// Properties for a packet of a test. Their memory is never freed, so a fuzz target may make them only once.
 pub fn properties(items: &[MqttProperty<'_>]) -> MqttProperties<'static> {
-    MqttProperties::write(items.iter().copied(), Box::leak(Box::default()))
+    let mut buffer = Vec::new();
+    MqttProperties::write(items.iter().copied(), &mut buffer);
+    MqttProperties::trusted(buffer.leak())
 }
 
 /// MQTT 5 with a clean start, and a session without expiry.
@@ -55,9 +59,11 @@ pub fn clean(client_id: &str) -> MqttConnect<'_> {
 
 /// MQTT 5 without a clean start, and a session that expires after an hour.
 pub fn lasting(client_id: &str) -> MqttConnect<'_> {
+    static AN_HOUR: LazyLock<MqttProperties<'static>> =
+        LazyLock::new(|| properties(&[MqttProperty::SessionExpiry(3600)]));
     MqttConnect {
         clean_start: false,
-        properties: properties(&[MqttProperty::SessionExpiry(3600)]),
+        properties: *AN_HOUR,
         ..clean(client_id)
     }
 }
@@ -179,9 +185,10 @@ impl MqttPeer {
                 .map(|(filter, byte)| (*filter, options(*byte))),
             Vec::new(),
         );
+        let mut of_properties = Vec::new();
         let subscribe = MqttSubscribe {
             id: 1,
-            properties: properties(items),
+            properties: MqttProperties::write(items.iter().copied(), &mut of_properties),
             filters: MqttSubscriptions::write(filters, &mut buffer),
         };
         self.send(world, MqttPacket::Subscribe(subscribe))
