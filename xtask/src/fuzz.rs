@@ -6,7 +6,8 @@
 //! - `candidates` gets the fuzzer's new inputs. Only those that add coverage to `corpus` are packed.
 //! - `failures` gets the inputs that crash the target or exceed a limit. All of them are packed.
 //!
-//! An interrupted run packs nothing, and leaves its inputs to the next run.
+//! An interrupted run packs nothing, and leaves its inputs to the next run. One with [`FAILURES_ONLY`] leaves its
+//! candidates, too.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,7 +22,7 @@ pub const USAGE: &str =
 pub const HELP: &str = "fuzz    works on fuzz/corpus/TARGET.txt
         run          fuzzes for a minute, and adds failures and inputs with new coverage; needs nightly Rust.
                      The flags are libFuzzer's, such as -max_total_time=3600. --sanitizer=address also
-                     checks the unsafe code of libraries, in a slower build
+                     checks the unsafe code of libraries, in a slower build. --failures-only adds no other inputs
         unpack       writes one file per input to target/fuzz/TARGET/corpus
         add          adds files as inputs, and replaces inputs of the same name";
 
@@ -31,6 +32,8 @@ const MEMORY_LIMITS: [&str; 2] = ["-rss_limit_mb=1024", "-malloc_limit_mb=64"];
 /// can only find faults in `unsafe` code, which none of our decoders has.
 const SANITIZER: &str = "--sanitizer=leak";
 const ADDRESS_SANITIZER: &str = "--sanitizer=address";
+/// Two minutes on each target find some 20 MB of inputs with new coverage, which every test run would replay.
+pub const FAILURES_ONLY: &str = "--failures-only";
 const CARGO_FUZZ: &str = "cargo-fuzz@0.13.1";
 const TIME_LIMIT: &str = "-max_total_time=60";
 
@@ -90,9 +93,12 @@ fn fuzz(target: &str, flags: &[&str], corpus: &mut Corpus) -> Result<(), String>
     }
     let program = cargo_fuzz()?;
     let artifacts = format!("-artifact_prefix={}/", failures.display());
-    let (chosen, flags): (Vec<&str>, Vec<&str>) =
-        flags.iter().partition(|it| **it == ADDRESS_SANITIZER);
-    let sanitizer = chosen.first().unwrap_or(&SANITIZER);
+    let is_own = |flag: &&str| [ADDRESS_SANITIZER, FAILURES_ONLY].contains(flag);
+    let (own, flags): (Vec<&str>, Vec<&str>) = flags.iter().copied().partition(is_own);
+    let sanitizer = match own.contains(&ADDRESS_SANITIZER) {
+        true => ADDRESS_SANITIZER,
+        false => SANITIZER,
+    };
     // libFuzzer reads both folders, and writes to the first.
     let fuzzer = |folders: [&Path; 2], mode: &str| {
         let [first, second] = folders.map(Path::to_string_lossy);
@@ -107,12 +113,15 @@ fn fuzz(target: &str, flags: &[&str], corpus: &mut Corpus) -> Result<(), String>
             Err(error) => Err(format!("rustup: {error}")),
         }
     };
-    let outcome = fuzzer([&candidates, &unpacked], TIME_LIMIT)
-        .and_then(|()| fuzzer([&unpacked, &candidates], "-merge=1"));
+    let merges = !own.contains(&FAILURES_ONLY);
+    let mut outcome = fuzzer([&candidates, &unpacked], TIME_LIMIT);
+    if merges && outcome.is_ok() {
+        outcome = fuzzer([&unpacked, &candidates], "-merge=1");
+    }
     add_new(corpus, &unpacked)?;
     add_new(corpus, &failures)?;
     outcome?;
-    for folder in [&candidates, &failures] {
+    for folder in merges.then_some(&candidates).into_iter().chain([&failures]) {
         fs::remove_dir_all(folder).map_err(in_path(folder))?;
     }
     Ok(())

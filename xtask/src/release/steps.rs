@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::{ReleaseOptions, file_of};
+use crate::fuzz::FAILURES_ONLY;
 use crate::package::{files, packaged_binary};
 use crate::test::harness;
 use crate::{bench, root, target};
@@ -66,7 +67,7 @@ pub fn all(options: &ReleaseOptions<'_>, dir: &Path) -> Result<Vec<Step>, String
     });
     for file in files::names(&root().join("fuzz/fuzz_targets"))? {
         let name = file.trim_end_matches(".rs");
-        let fuzz = xtask(&[&["fuzz", "run", name, FUZZING_TIME]]);
+        let fuzz = xtask(&[&["fuzz", "run", name, FUZZING_TIME, FAILURES_ONLY]]);
         steps.push(Step::new(format!("fuzz {name}"), [fuzz]));
     }
     steps.push(Step::new("packages", [xtask(&[&["dist"]])]));
