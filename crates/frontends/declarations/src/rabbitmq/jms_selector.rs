@@ -306,10 +306,10 @@ mod tests {
     #[test]
     fn each_operator_ends_with_operands_of_any_kind() {
         let operators = "ident not and or is_null not_null like not_like in not_in between not_between range \
-                         = <> < + - * / other";
+                         = <> < + - * / true";
         let terms = [
             "6",
-            "a",
+            "true",
             r#"<<"b">>"#,
             "[1]",
             "{}",
