@@ -28,11 +28,11 @@ pub const HELP: &str = "fuzz    works on fuzz/corpus/TARGET.txt
 
 /// The user's flags follow these, and override them.
 const MEMORY_LIMITS: [&str; 2] = ["-rss_limit_mb=1024", "-malloc_limit_mb=64"];
-/// The limit of an allocation needs some sanitizer. That for addresses slows the build and the runs severalfold, and
+/// The limit of an allocation needs some sanitizer. That for addresses makes the build much slower, and
 /// can only find faults in `unsafe` code, which none of our decoders has.
 const SANITIZER: &str = "--sanitizer=leak";
 const ADDRESS_SANITIZER: &str = "--sanitizer=address";
-/// Two minutes on each target find some 20 MB of inputs with new coverage, which every test run would replay.
+/// Two minutes on each target find over 10 MB of inputs with new coverage, which every test run would replay.
 pub const FAILURES_ONLY: &str = "--failures-only";
 const CARGO_FUZZ: &str = "cargo-fuzz@0.13.1";
 const TIME_LIMIT: &str = "-max_total_time=60";
