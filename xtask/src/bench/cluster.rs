@@ -9,13 +9,12 @@ use super::cluster_layout::MeasuredLayout::{
 };
 use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
 use super::report::{self, shown};
-use super::{BenchPlan, BenchSubject, ReportTarget, failover};
+use super::{BenchPlan, BenchSubject, ReportTarget};
 use crate::peers::brokers::cluster::RunningCluster;
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
 
 const COPY: &str = "cluster-copy";
-const FAILOVER: &str = "cluster-failover";
 const IDLE: &str = "cluster-idle";
 const IDLE_TIME: Duration = Duration::from_secs(5);
 pub const LEAN_AMQP: BenchLoad = BenchLoad::Ours {
@@ -116,10 +115,6 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         text += "\nConfirms at half of the other broker's maximum, in an open loop:\n\n\
                  | load | broker | messages per second | p50, µs | p99, µs |\n|---|---|---:|---:|---:|\n";
         text += &latencies;
-    }
-    if is_wanted(FAILOVER) {
-        println!("{FAILOVER}: from the end of the leader to the next confirm");
-        text += &failover::table(2 * plan.rounds + 1, &troika)?;
     }
     if is_wanted(IDLE) {
         text += &idle_memory(&troika)?;

@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 
 use super::foreign::{self, GeneratorProcesses, SILENCE_MAX};
 use super::load::median;
-use super::report::shown;
-use crate::peers::brokers::ComparedBroker;
+use super::report::{self, shown};
+use super::{BenchPlan, BenchSubject};
 use crate::peers::brokers::cluster::RunningCluster;
+use crate::peers::brokers::{ComparedBroker, troika_binary};
 use crate::peers::{install, paths};
 
 const QUEUE: &str = "failover";
@@ -28,11 +29,14 @@ enum LeaderEnd {
     Handover,
 }
 
-pub fn table(ends: usize, troika: &Path) -> Result<String, String> {
+pub fn run(plan: &BenchPlan) -> Result<(), String> {
+    install::rabbitmq()?;
+    install::perftest()?;
+    let (ends, troika) = (plan.rounds, &troika_binary(plan.troika.as_deref())?);
     let mut table = format!(
-        "\nFrom the end of the leader until a publisher has a confirm again, {ends} times each. The publisher \
-         uses RabbitMQ's Java client,\nand tries the addresses of all nodes every 5 ms.\n\n\
-         | broker | end | median, ms | shortest, ms | longest, ms |\n|---|---|---:|---:|---:|\n"
+        "{}.\n\n| broker | how the leader ends | median, ms | shortest, ms | longest, ms |\n\
+         |---|---|---:|---:|---:|\n",
+        report::method(plan)
     );
     for (broker, end, words) in [
         (ComparedBroker::RabbitMq, LeaderEnd::Kill, "kill -9"),
@@ -49,7 +53,7 @@ pub fn table(ends: usize, troika: &Path) -> Result<String, String> {
         let cells = [median(times), shortest, longest].map(shown).join(" | ");
         table += &format!("| {} | `{words}` | {cells} |\n", broker.name());
     }
-    Ok(table)
+    report::publish(BenchSubject::Failover, &table, plan)
 }
 
 /// The time of each end, in milliseconds.

@@ -41,6 +41,7 @@ mod operator;
 mod operator_jobs;
 mod peer;
 mod picture;
+mod published;
 mod replay;
 mod replication;
 mod report;
@@ -60,13 +61,14 @@ use std::path::PathBuf;
 
 use crate::peers::brokers::{ComparedBroker, troika_binary};
 pub use instructions::line as instructions_line;
+pub use published::commands as published_commands;
 pub use training::{ProfiledLoad, USUAL_LOADS, run_load, train};
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [scale] [traces] [replay] [limit]
-                         [lean] [latency] [replication] [machines] [space] [bystander] [elections]
+                         [lean] [latency] [replication] [failover] [machines] [space] [bystander] [elections]
                          [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--warmup-max N] [--starts N] [--troika FILE] [--baseline FILE] [--packaged FILE] [--scale X]";
@@ -116,6 +118,8 @@ pub enum BenchSubject {
     Cluster,
     /// Three nodes beside one, and beside NATS.
     Replication,
+    /// From the end of a leader to the next confirm.
+    Failover,
     /// Brokers that share a load.
     Machines,
     /// RocketMQ's `2m-2s-sync`.
@@ -148,7 +152,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 30] = [
+    const ALL: [BenchSubject; 31] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -162,6 +166,7 @@ impl BenchSubject {
         BenchSubject::Latency,
         BenchSubject::Cluster,
         BenchSubject::Replication,
+        BenchSubject::Failover,
         BenchSubject::Machines,
         BenchSubject::Masters,
         BenchSubject::Bridges,
@@ -211,6 +216,7 @@ impl BenchSubject {
             BenchSubject::Latency => "latency",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Replication => "replication",
+            BenchSubject::Failover => "failover",
             BenchSubject::Machines => "machines",
             BenchSubject::Masters => "masters",
             BenchSubject::Bridges => "bridges",
@@ -419,18 +425,6 @@ impl BenchPlan {
     }
 }
 
-/// The subjects that have figures in the documents and start all their brokers. Each with whether the manual also
-/// shows the packaged build.
-pub fn published() -> Result<Vec<(&'static str, bool)>, String> {
-    let mut published = Vec::new();
-    for subject in BenchSubject::ALL {
-        if subject != BenchSubject::Peer && report::has_figures(subject.name())? {
-            published.push((subject.name(), report::is_in_manual(subject.name())));
-        }
-    }
-    Ok(published)
-}
-
 fn number(word: &str, value: &str) -> Result<u64, String> {
     match value.parse() {
         Ok(number) if number > 0 => Ok(number),
@@ -464,6 +458,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Latency => latency::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Replication => replication::run(&plan)?,
+            BenchSubject::Failover => failover::run(&plan)?,
             BenchSubject::Machines => machines::run(&plan)?,
             BenchSubject::Masters => masters::run(&plan)?,
             BenchSubject::Bridges => bridges::run(&plan)?,
@@ -518,6 +513,7 @@ mod tests {
                 "latency",
                 "cluster",
                 "replication",
+                "failover",
                 "machines",
                 "masters",
                 "bridges",

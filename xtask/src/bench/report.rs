@@ -216,19 +216,12 @@ fn output_of(program: &str, words: &[&str]) -> String {
     )
 }
 
-/// The document that has a section.
 pub fn is_in_manual(section: &str) -> bool {
     IN_MANUAL.contains(&section)
 }
 
-pub fn has_figures(section: &str) -> Result<bool, String> {
-    let file = document(section);
-    let page = fs::read_to_string(&file).map_err(|error| format!("{}: {error}", file.display()))?;
-    let rest = page.split_once(&format!("<!-- {section} -->"));
-    Ok(rest.is_some_and(|(_, rest)| !rest.trim_start().starts_with("<!-- /")))
-}
-
-fn document(section: &str) -> PathBuf {
+/// The document that has a section.
+pub fn document(section: &str) -> PathBuf {
     paths::docs().join(match is_in_manual(section) {
         true => "reference/benchmarks.md",
         false => "reference/measurements.md",

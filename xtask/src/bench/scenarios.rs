@@ -62,6 +62,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Latency
         | BenchSubject::Cluster
         | BenchSubject::Replication
+        | BenchSubject::Failover
         | BenchSubject::Machines
         | BenchSubject::Mqtt
         | BenchSubject::Stream
@@ -297,6 +298,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Latency
         | BenchSubject::Cluster
         | BenchSubject::Replication
+        | BenchSubject::Failover
         | BenchSubject::Machines
         | BenchSubject::Mqtt
         | BenchSubject::Stream

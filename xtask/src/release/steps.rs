@@ -74,14 +74,9 @@ pub fn all(options: &ReleaseOptions<'_>, dir: &Path) -> Result<Vec<Step>, String
     let install = xtask(&[&["test", "--filter", "cargo install"]]);
     steps.push(Step::new("cargo install", [install]));
     let packaged = packaged_binary()?.display().to_string();
-    for (subject, has_packaged) in bench::published()? {
-        let packaged = has_packaged.then_some(["--packaged", &packaged]);
-        let bench = xtask(&[
-            &["bench", subject],
-            &given,
-            packaged.as_slice().as_flattened(),
-        ]);
-        steps.push(Step::new(format!("bench {subject}"), [bench]));
+    for words in bench::published_commands(&packaged) {
+        let bench = xtask(&[&["bench"], &words, &given]);
+        steps.push(Step::new(format!("bench {}", words[0]), [bench]));
     }
     Ok(steps)
 }
