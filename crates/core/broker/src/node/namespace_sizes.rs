@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::id::{AddressId, NamespaceId, PartitionId, ShardId};
+use crate::id::{AddressId, NamespaceId, PartitionId, QueueId, ShardId};
 use crate::retained::RetainedSet;
 use crate::shard_state::Bucket;
 use crate::work::{WorkShare, cost};
@@ -55,6 +55,16 @@ impl Node {
         false
     }
 
+    /// With its history, and the messages that wait to be delivered to it again.
+    fn bytes_of_queue(&self, id: QueueId) -> u64 {
+        let (log, work) = (&self.shards[ShardId::LOG].state, self.visible.work());
+        let queue = self.shards[id.shard()].state.queue(id);
+        let waiting = Bucket::waiting_for(id).and_then(|it| log.timers().bucket(it));
+        queue.map_or(0, |it| it.stored_bytes(work))
+            + log.history(id).map_or(0, |it| it.bytes())
+            + waiting.map_or(0, |it| it.stored_bytes(work))
+    }
+
     fn measure_next(&self, walk: &mut NamespaceWalk) -> Option<WalkPlace> {
         let namespace = self.visible.namespace_by_id(walk.namespace)?;
         let (log, work) = (&self.shards[ShardId::LOG].state, self.visible.work());
@@ -66,16 +76,15 @@ impl Node {
                     walk.bytes += self.unqueued.bytes_of(namespace.id);
                     return Some(WalkPlace::Addresses(None));
                 };
-                let queue = self.shards[id.shard()].state.queue(*id);
-                walk.bytes += queue.map_or(0, |it| it.stored_bytes(work));
-                walk.bytes += log.history(*id).map_or(0, |it| it.bytes());
-                let waiting = Bucket::waiting_for(*id).and_then(|it| log.timers().bucket(it));
-                walk.bytes += waiting.map_or(0, |it| it.stored_bytes(work));
+                walk.bytes += self.bytes_of_queue(*id);
                 WalkPlace::Queues(Some(Arc::clone(name)))
             }
             WalkPlace::Addresses(last) => {
                 let (name, id) = namespace.address_after(last.as_deref())?;
                 walk.bytes += retained.stored_bytes(RetainedSet::Address(*id));
+                let address = self.visible.address_by_id(*id).into_iter();
+                let own_queues = address.flat_map(|it| it.spec.own_queues());
+                walk.bytes += own_queues.map(|it| self.bytes_of_queue(it)).sum::<u64>();
                 let before = id.0.checked_sub(1).map(AddressId);
                 let before = before.map(|address| PartitionId {
                     address,

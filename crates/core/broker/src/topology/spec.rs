@@ -162,7 +162,7 @@ impl AddressSpec {
     }
 
     /// The queues that belong to the address.
-    pub(super) fn own_queues(&self) -> impl Iterator<Item = QueueId> {
+    pub(crate) fn own_queues(&self) -> impl Iterator<Item = QueueId> {
         self.history_queue.into_iter().chain(self.key_queue)
     }
 

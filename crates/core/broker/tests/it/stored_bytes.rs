@@ -8,9 +8,11 @@ use broker::node::NamespaceWalk;
 use broker::record::{Envelope, Language};
 use broker::schedule::{DelayedAction, DelayedSelection};
 use broker::shard_state::TransactionDecision;
-use broker::topology::{NamespaceSpec, QueueSpec, TopologyChange};
+use broker::topology::{
+    AddressSpec, HistorySpec, NamespaceSpec, QueueSpec, Router, TopologyChange, UnusedCondition,
+};
 
-use super::test_node::{TestNode, queue};
+use super::test_node::{TestNode, address, queue};
 
 const SESSION: SessionId = SessionId(1);
 const OWN: NamespaceId = NamespaceId::DEFAULT;
@@ -130,6 +132,34 @@ fn a_namespace_that_uncounted_messages_could_fill_grows_little_until_they_are_co
     assert_eq!(full(&mut world), [true, true, false, false]);
     world.load_held();
     assert_eq!(full(&mut world), [true, false, false, false]);
+}
+
+#[test]
+fn the_history_of_an_address_fills_its_namespace_until_the_address_is_deleted() {
+    let mut world = TestNode::new();
+    let change = |world: &mut TestNode, change| {
+        let answer = world.done(SESSION, |token| Command::change(token, OWN, change));
+        assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
+    };
+    let spec = AddressSpec {
+        history: Some(HistorySpec {
+            messages_max: 100,
+            skip_property: "skip".into(),
+        }),
+        ..address("recent", Router::RecentHistory)
+    };
+    change(&mut world, TopologyChange::DeclareAddress(spec));
+    limit(&mut world, "/", Some(10_000));
+    let recent = world.node.topology().scope(OWN).address("recent").unwrap();
+    let history = Destination::Queue(recent.spec.history_queue.unwrap());
+    (0..10).for_each(|_| send(&mut world, OWN, "", history));
+    assert!(is_full(&mut world, OWN));
+    let deletion = TopologyChange::DeleteAddress {
+        name: "recent".into(),
+        condition: UnusedCondition::NotRequired,
+    };
+    change(&mut world, deletion);
+    assert!(!is_full(&mut world, OWN));
 }
 
 #[test]
