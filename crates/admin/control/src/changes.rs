@@ -19,6 +19,7 @@ use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::lists::scope;
 use super::queries::{CloseConnection, CountAddresses, FindNamespace, SetTracing};
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::execute::execute;
 use crate::object_change::{ObjectChange, refused_queue};
@@ -103,12 +104,21 @@ pub(super) fn find_emptiable<'t>(
     found.map_err(|refusal| refused_queue(refusal, name))
 }
 
+/// A user who is no administrator pays for the memory of what the change creates.
 pub(super) fn change_in(
     handle: &ControlHandle,
     namespace: NamespaceId,
     change: TopologyChange,
 ) -> Result<CommandAnswer, ControlError> {
-    execute(handle, |token| Command::change(token, namespace, change))
+    let mut creator: Option<Arc<str>> = None;
+    if handle.author().is_some() {
+        let topology = handle.ask(TakeTopology)?;
+        let rights = AuthorRights::of(handle, topology.scope(namespace));
+        creator = rights.restricted().map(|it| Arc::clone(it.user().id()));
+    }
+    execute(handle, |token| {
+        Command::change(token, namespace, change).created_by(creator)
+    })
 }
 
 /// Creates a virtual host, or changes the fields that are given.

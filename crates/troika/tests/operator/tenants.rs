@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
+use crate::bridges::add_user;
 use crate::control::{done, json, troika};
 use crate::http::{GUEST, call, send, start};
 use crate::released_members::{row, rows, until};
@@ -18,6 +19,21 @@ const SMALL_LIMITS: &str = "listeners.mqtt = 0\nlisteners.stream = 0\nlisteners.
 
 fn port(dir: &Path, listener: &str) -> String {
     row(&json(dir, "status")["listeners"], "name", listener)["port"].to_string()
+}
+
+#[test]
+fn a_policy_counts_for_the_memory_of_its_policymaker() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    let ann = add_user(api, "ann", "policymaker", ".*");
+    let definition = serde_json::json!({"federation-upstream-set": "x".repeat(100_000)});
+    let policy = serde_json::json!({"pattern": "^x", "definition": definition}).to_string();
+    let reply = call(api, &ann, "PUT", "/policies/%2F/p", &policy);
+    assert_eq!(reply.status, 201, "{}", reply.body);
+    let held = json(dir, "memory");
+    assert!(row(&held["users"], "name", "ann")["bytes"].as_u64() > Some(100_000));
+    server.process.end();
 }
 
 #[test]

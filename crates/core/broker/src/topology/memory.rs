@@ -1,11 +1,12 @@
 //! The memory of the objects that clients create, for the [account](crate::memory). A test compares these estimates
 //! with the allocator's count.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use super::pattern_trie::PatternTrie;
 use super::spec::*;
-use super::{QueuePolicies, Topology};
+use super::{ComponentParameter, PolicySpec, QueuePolicies, Topology};
 use crate::id::{AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId};
 use crate::memory::BlockedPublishers;
 
@@ -14,6 +15,10 @@ const QUEUE_BYTES: usize = 650;
 const ADDRESS_BYTES: usize = 750;
 const BINDING_BYTES: usize = 650;
 const GROUP_BYTES: usize = 400;
+const POLICY_BYTES: usize = 1000;
+const PARAMETER_BYTES: usize = 300;
+/// The compiled form of one byte of a policy's pattern.
+const PATTERN_FACTOR: usize = 48;
 /// What the shard state and dispatch have for an empty queue.
 const QUEUE_STATE_BYTES: usize = 1400;
 /// The charge itself, the note of the creator, and the headers of the texts.
@@ -25,6 +30,8 @@ pub(crate) enum StoredObject {
     Address(AddressId),
     Group(ConsumerGroupId),
     Binding(BindingId),
+    /// A policy or a parameter. These have no ids, so this has a hash of the kind and the name.
+    Setting(NamespaceId, u64),
 }
 
 /// The memory of an object without its contents, and who answers for it unless its creator is known.
@@ -41,9 +48,24 @@ pub(crate) struct ObjectSize<'t> {
 impl StoredObject {
     pub const FIRST: StoredObject = StoredObject::Queue(QueueId(0));
 
-    /// Bindings also end with their source and their target.
+    fn setting(namespace: NamespaceId, kind: impl Hash, name: &str) -> StoredObject {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        StoredObject::Setting(namespace, hasher.hash_one((kind, name)))
+    }
+
+    /// Bindings also end with their source and their target, and settings with their namespace.
     pub fn removed_by(fact: &TopologyFact) -> Option<StoredObject> {
         match *fact {
+            TopologyFact::PolicyRemoved {
+                namespace,
+                layer,
+                ref name,
+            } => Some(StoredObject::setting(namespace, layer, name)),
+            TopologyFact::ComponentParameterRemoved {
+                namespace,
+                ref component,
+                ref name,
+            } => Some(StoredObject::setting(namespace, component, name)),
             TopologyFact::QueueRemoved { id } => Some(StoredObject::Queue(id)),
             TopologyFact::AddressRemoved { id, .. } => Some(StoredObject::Address(id)),
             TopologyFact::GroupRemoved { id } => Some(StoredObject::Group(id)),
@@ -77,11 +99,25 @@ impl Topology {
                 binding,
                 durability,
             } => Some(self.binding_size(*id, binding, *durability)),
+            TopologyFact::PolicySet(spec) => Some(self.policy_size(spec)),
+            TopologyFact::ComponentParameterSet {
+                namespace,
+                parameter,
+            } => self.parameter_size(*namespace, parameter),
             _ => None,
         }
     }
 
-    /// The sizes of all objects from this one on, in order.
+    /// They are few enough for one step.
+    pub(crate) fn sizes_of_settings(&self) -> impl Iterator<Item = ObjectSize<'_>> {
+        let parameters = self.namespaces().flat_map(move |namespace| {
+            let all = self.scope(namespace.id).component_parameters();
+            all.filter_map(move |it| self.parameter_size(namespace.id, it))
+        });
+        (self.policies().map(|it| self.policy_size(&it.spec))).chain(parameters)
+    }
+
+    /// The sizes of all objects with ids from this one on, in order.
     pub(crate) fn sizes_from(&self, first: StoredObject) -> impl Iterator<Item = ObjectSize<'_>> {
         const PASSED: u64 = u64::MAX;
         let [queue, address, group, binding] = match first {
@@ -89,6 +125,7 @@ impl Topology {
             StoredObject::Address(id) => [PASSED, id.0, 0, 0],
             StoredObject::Group(id) => [PASSED, PASSED, id.0, 0],
             StoredObject::Binding(id) => [PASSED, PASSED, PASSED, id.0],
+            StoredObject::Setting(..) => [PASSED; 4],
         };
         let queues = self.queues.range(QueueId(queue)..);
         let addresses = self
@@ -202,6 +239,34 @@ impl Topology {
             queue,
             payer: spec.payer.as_ref().or_else(|| queue?.paying_user()),
         }
+    }
+
+    fn policy_size(&self, spec: &PolicySpec) -> ObjectSize<'_> {
+        let nodes = POLICY_BYTES + PATTERN_FACTOR * spec.pattern.len();
+        let once = spec.name.len() + spec.arguments.len();
+        ObjectSize {
+            object: StoredObject::setting(spec.namespace, spec.layer, &spec.name),
+            bytes: self.object_bytes(nodes, once, Durability::Durable),
+            namespace: spec.namespace,
+            queue: None,
+            payer: None,
+        }
+    }
+
+    /// `None` for the server's own parameters.
+    fn parameter_size<'t>(
+        &self,
+        namespace: NamespaceId,
+        parameter: &'t ComponentParameter,
+    ) -> Option<ObjectSize<'t>> {
+        let once = parameter.name.len() + parameter.value.expose().len();
+        (!parameter.is_reserved()).then(|| ObjectSize {
+            object: StoredObject::setting(namespace, &parameter.component, &parameter.name),
+            bytes: self.object_bytes(PARAMETER_BYTES, once, Durability::Durable),
+            namespace,
+            queue: None,
+            payer: parameter.creator.as_ref(),
+        })
     }
 
     /// The leader of a cluster has the `nodes` of a durable object in a second topology.

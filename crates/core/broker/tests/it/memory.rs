@@ -11,7 +11,10 @@ use broker::id::{ConsumerId, Durability, PartitionId, Position, SessionId, Token
 use broker::memory::{MemoryAccount, MemoryHolder};
 use broker::refusal::Refusal;
 use broker::retained::RetainedKind;
-use broker::topology::{BindingTargetName, ConsumerGroupSpec, QueueSpec, Router, TopologyChange};
+use broker::topology::{
+    BindingTargetName, ComponentChange, ComponentParameter, ConsumerGroupSpec, NamespaceSpec,
+    PolicyLayer, PolicySpec, QueueSpec, Router, TopologyChange,
+};
 
 use super::allocator::bytes_of;
 use super::retained::{bind, keep, outcome, persistent, send};
@@ -70,6 +73,14 @@ const REFUSABLE: &[(&str, Growth)] = &[
         };
         change(test, by, bind)
     }),
+    ("policies", |test, by, n| change(test, by, policy(n, 0, 0))),
+    ("policies with long patterns", |test, by, n| {
+        change(test, by, policy(n, 20, 0))
+    }),
+    ("policies with long definitions", |test, by, n| {
+        change(test, by, policy(n, 0, 20_000))
+    }),
+    ("parameters", |test, by, n| change(test, by, parameter(n))),
     ("consumers", |test, by, n| attach(test, by, n, None)),
     ("short selectors", |test, by, n| {
         attach(test, by, n, Some(chain(n, 1)))
@@ -114,6 +125,19 @@ const CONTENTS: &[(&str, Growth)] = &[
 fn change(test: &mut TestNode, by: SessionId, change: TopologyChange) -> Token {
     let namespace = test.namespace;
     test.ask(by, |token| Command::change(token, namespace, change))
+}
+
+fn policy(number: u64, repeats: usize, bytes: usize) -> TopologyChange {
+    let pattern = format!("^x{number}{}", "-[a-z]+(a|b)".repeat(repeats));
+    TopologyChange::SetPolicy(PolicySpec {
+        arguments: vec![0; bytes].into(),
+        ..PolicySpec::new(format!("p{number}"), PolicyLayer::User, &pattern)
+    })
+}
+
+fn parameter(number: u64) -> TopologyChange {
+    let parameter = ComponentParameter::new("shovel", &format!("s{number}"), &"x".repeat(1000));
+    TopologyChange::Component(ComponentChange::Set(parameter))
 }
 
 fn deep_pattern(test: &mut TestNode, by: SessionId, number: u64) -> Token {
@@ -261,6 +285,44 @@ fn one_user_stays_within_the_limit_and_leaves_room_for_another() {
         let real = real_bytes(test);
         assert!((LIMIT / 4..LIMIT).contains(&real), "{name}: {real}");
     }
+}
+
+#[test]
+fn settings_are_charged_after_a_restart_and_until_they_or_their_namespace_are_deleted() {
+    let mut test = TestNode::new();
+    let charged_after = |test: &mut TestNode, changes: Vec<TopologyChange>| {
+        for one in changes {
+            let token = change(test, ANN, one);
+            test.run();
+            assert_eq!(outcome(test, token), Some(Ok(())));
+        }
+        account(test).charged_bytes()
+    };
+    let shop = TopologyChange::SetNamespace(NamespaceSpec::new("shop"));
+    let empty = charged_after(&mut test, vec![shop]);
+    test.namespace = test.node.topology().namespace("shop").unwrap().id;
+    let set = || vec![policy(1, 0, 20_000), parameter(1)];
+    let full = charged_after(&mut test, set());
+    assert!(full > empty + 21_000);
+    test.crash();
+    test.run();
+    assert_eq!(account(&test).charged_bytes(), full);
+    let deletions = vec![
+        TopologyChange::DeletePolicy {
+            layer: PolicyLayer::User,
+            name: "p1".into(),
+        },
+        TopologyChange::Component(ComponentChange::Delete {
+            component: "shovel".into(),
+            name: "s1".into(),
+        }),
+    ];
+    assert_eq!(charged_after(&mut test, deletions), empty);
+    assert_eq!(charged_after(&mut test, set()), full);
+    let deletion = TopologyChange::DeleteNamespace {
+        name: "shop".into(),
+    };
+    assert_eq!(charged_after(&mut test, vec![deletion]), empty);
 }
 
 #[test]

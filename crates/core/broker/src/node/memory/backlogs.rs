@@ -158,7 +158,9 @@ impl Node {
                 }
             }
             Backlog::Object(StoredObject::Address(id)) => BlockCause::Partitions(id),
-            Backlog::Object(StoredObject::Group(_) | StoredObject::Binding(_)) => return None,
+            Backlog::Object(
+                StoredObject::Group(_) | StoredObject::Binding(_) | StoredObject::Setting(..),
+            ) => return None,
             Backlog::Timers => BlockCause::Delayed,
         })
     }
@@ -253,7 +255,9 @@ impl Node {
                 Backlog::Object(StoredObject::Address(id)) => {
                     self.visible.address_by_id(id).map(|it| &*it.spec.name)
                 }
-                Backlog::Object(StoredObject::Group(_) | StoredObject::Binding(_)) => None,
+                Backlog::Object(
+                    StoredObject::Group(_) | StoredObject::Binding(_) | StoredObject::Setting(..),
+                ) => None,
                 Backlog::Timers => Some("delayed messages"),
             };
             let mut party = self.visible.party_of(session);

@@ -2,7 +2,7 @@
 //!
 //! | what | charged to | when |
 //! |---|---|---|
-//! | a queue, address, group or binding | the user who creates it | it is decided |
+//! | a queue, address, group, binding, policy or parameter | the user who creates it | it is decided |
 //! | an exclusive queue, and the bindings to it | its session | the same |
 //! | a retained message or will | its sender | the same |
 //! | index entries, keys, bookmarks, cursors | the payer of their queue, address or group | at the next [`survey`] |
@@ -19,7 +19,7 @@
 //! # Caveats
 //!
 //! The charges belong to a lead. A new one charges the users that the log names. It names none for the addresses and
-//! groups from before machine version 5, or for the offsets and sequences of streams.
+//! groups from before machine version 5, for policies, or for the offsets and sequences of streams.
 
 mod backlogs;
 mod early_keys;
@@ -109,6 +109,12 @@ impl StoredMemory {
         if let Some(object) = StoredObject::removed_by(fact) {
             self.objects.remove(&object);
         }
+        if let TopologyFact::NamespaceClosed { id } = *fact {
+            let settings = StoredObject::Setting(id, 0)..=StoredObject::Setting(id, u64::MAX);
+            self.objects
+                .extract_if(settings, |_, _| true)
+                .for_each(drop);
+        }
         if let Some(end) = fact.removed_target() {
             let is_behind = !self.ended_bindings.is_empty();
             topology.list_bindings_of(end, &mut self.ended_bindings);
@@ -172,6 +178,9 @@ impl StoredMemory {
     pub fn begin_lead(&mut self, topology: &Topology) {
         self.uncharged = Some(StoredObject::FIRST);
         self.survey.note_change();
+        for size in topology.sizes_of_settings() {
+            self.charge(&size, None, topology.memory());
+        }
         self.catch_up(topology);
     }
 
