@@ -55,6 +55,26 @@ fn messages_are_printed_in_order_and_acknowledged() {
 }
 
 #[test]
+fn a_queue_expires_only_after_its_receiver_has_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    done(dir, "queue declare orders");
+    let waiting = WaitingCommand::start(dir, "late", "receive orders");
+    // Stopped, it sends no request, as when its output is blocked.
+    waiting.0.signal(Signal::STOP);
+    done(dir, r#"policy set brief orders {"expires":3000}"#);
+    done(dir, "queue declare unused --argument x-expires=4000");
+    let exists = |name| done(dir, "queue list").contains(name);
+    until("the other queue expires", || !exists("unused"));
+    done(dir, "send queue://orders --body late");
+    waiting.0.signal(Signal::CONT);
+    assert_eq!(waiting.output(), "late\n");
+    until("its queue expires", || !exists("orders"));
+    server.process.end();
+}
+
+#[test]
 fn a_message_that_cannot_be_written_stays() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

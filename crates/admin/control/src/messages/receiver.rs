@@ -92,6 +92,13 @@ impl MessageReceiver {
         self.name.is_none()
     }
 
+    /// Restarts the idle time of the queue. Otherwise, `x-expires` would delete it, because it has no consumer.
+    pub fn keep_queue(&self) {
+        let (token, queue) = (Token(0), self.queue);
+        // The next request tells what has failed.
+        let _ = self.session.run(vec![Command::Status { token, queue }]);
+    }
+
     /// Emits up to `count` messages that are ready now.
     pub fn take(&mut self, count: u64, emit: EmitRow<'_>) -> Result<(), ControlError> {
         self.acknowledge(0)?;

@@ -1,13 +1,14 @@
 //! The receivers of `troika receive`, which outlast their requests: a message is acknowledged by a later one.
 //!
 //! A client that was killed sends nothing more. So each receiver has a thread that ends it after [`IDLE_MAX`].
+//! Until then, that thread keeps the queue from expiring, also while the client is blocked on its output.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::mpsc::{self, Sender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::json::to_json;
 use api::live::{MessageSource, OpenedReceiver, ReceiveRequest};
@@ -21,6 +22,8 @@ use crate::page::EmitRow;
 
 const RECEIVERS_MAX: usize = 16;
 const IDLE_MAX: Duration = Duration::from_secs(60);
+/// A queue that expires sooner than this can expire in spite of its receiver.
+const KEEPING_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub struct Receivers {
@@ -35,6 +38,24 @@ struct OpenReceiver {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns when the receiver is closed, or has been without a request for too long.
+fn watch(receiver: &Weak<Mutex<MessageReceiver>>, uses: &Receiver<()>) {
+    let (mut used, mut next_keeping) = (Instant::now(), Instant::now());
+    while used.elapsed() < IDLE_MAX {
+        if next_keeping <= Instant::now()
+            && let Some(receiver) = receiver.upgrade()
+        {
+            lock(&receiver).keep_queue();
+            next_keeping = Instant::now() + KEEPING_INTERVAL;
+        }
+        match uses.recv_timeout(next_keeping.saturating_duration_since(Instant::now())) {
+            Ok(()) => used = Instant::now(),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
 }
 
 impl Receivers {
@@ -67,6 +88,7 @@ impl Receivers {
         let receiver = MessageReceiver::open(handle, source)?;
         let is_subscription = receiver.is_subscription();
         let receiver = Arc::new(Mutex::new(receiver));
+        let watched = Arc::downgrade(&receiver);
         // After a restart or an election, an old number must not name the receiver of another client.
         let number = RandomState::new().hash_one(0u8);
         let (used, uses) = mpsc::channel();
@@ -80,15 +102,15 @@ impl Receivers {
             open.insert(number, OpenReceiver { receiver, used });
         }
         let receivers = Arc::downgrade(self);
-        let watch = move || {
-            while uses.recv_timeout(IDLE_MAX).is_ok() {}
+        let work = move || {
+            watch(&watched, &uses);
             if let Some(receivers) = receivers.upgrade() {
                 receivers.remove(number);
             }
         };
         if let Err(error) = thread::Builder::new()
             .name("receiver".to_owned())
-            .spawn(watch)
+            .spawn(work)
         {
             self.remove(number);
             return Err(ControlError::Unavailable(format!(
