@@ -256,7 +256,7 @@ impl StorePool {
             }
         };
         drop(encode);
-        self.spares.reserve_for_checkpoint(state_bytes as u64);
+        self.spares.reserve_for_checkpoint(state_bytes as u64)?;
         let UnneededFiles { outdated, segments } = self.take_unneeded(checkpoint);
         for name in outdated {
             self.disk

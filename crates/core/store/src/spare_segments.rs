@@ -174,9 +174,15 @@ impl SpareSegments {
         state.count() < SPARES + state.extra
     }
 
-    /// Keeps room for the next checkpoint, even if it is larger than a segment.
-    pub fn reserve_for_checkpoint(&self, bytes: u64) {
-        self.lock().extra = (bytes / self.segment_bytes) as usize;
+    /// Keeps room for the next checkpoint, even if it is larger than a segment. Frees what a larger one has needed.
+    pub fn reserve_for_checkpoint(&self, bytes: u64) -> Result<(), StoreError> {
+        let extra = (bytes / self.segment_bytes) as usize;
+        self.lock().extra = extra;
+        while let Some(name) = self.take_beyond(SPARES + extra) {
+            let removed = self.disk.remove(&name);
+            removed.map_err(StoreError::io(&name, "remove"))?;
+        }
+        Ok(())
     }
 
     pub fn bytes(&self) -> u64 {

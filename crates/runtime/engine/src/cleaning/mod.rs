@@ -50,6 +50,9 @@ const CHECKPOINT_DELAY_MS: u64 = 4000;
 const STATE_BYTES_PER_MS: usize = 4096;
 const CHECKPOINT_DISTANCE_MS_MIN: u64 = 20;
 const CHECKPOINT_DISTANCE_MS_MAX: u64 = 1000;
+/// Near the alarm, a large state is written again after this time, or after a millisecond for each
+/// [`STATE_BYTES_PER_MS`] if that is longer. Only that shows whether it has shrunk.
+const STATE_RENEWAL_MS: u64 = 10_000;
 /// After a copy has failed for lack of space, only smaller ones are tried for this time.
 const SMALL_COPIES_MS: u64 = 5000;
 /// This much log pays for a unit of a survey's work.
@@ -98,6 +101,10 @@ pub(crate) struct LogCleaner {
     checkpoint_allowed: Millis,
     /// The applied entries of the two last checkpoints of this process, older first.
     checkpointed: [Option<Index>; 2],
+    /// The size of the state in the older checkpoint; `None` before the first one of this process.
+    older_state_bytes: Option<usize>,
+    /// When the last checkpoint began, or else this process.
+    state_written: Option<Millis>,
     now: Millis,
 }
 
@@ -199,6 +206,7 @@ impl LogCleaner {
         self.checkpoint_allowed =
             now.plus(distance_ms.clamp(CHECKPOINT_DISTANCE_MS_MIN, CHECKPOINT_DISTANCE_MS_MAX));
         self.checkpointed = [self.checkpointed[1], Some(applied)];
+        (self.older_state_bytes, self.state_written) = (Some(store.state_bytes()), Some(now));
         self.checkpoint_wanted = None;
     }
 
@@ -259,6 +267,14 @@ impl LogCleaner {
             0
         } else {
             dead_pages
+        };
+        let written = *self.state_written.get_or_insert(self.now);
+        let pause_ms = STATE_RENEWAL_MS.max((store.state_bytes() / STATE_BYTES_PER_MS) as u64);
+        state.stale_state_bytes = match is_checkpointed || self.now < written.plus(pause_ms) {
+            true => 0,
+            false => {
+                (self.older_state_bytes).map_or(u64::MAX, |it| it.max(store.state_bytes()) as u64)
+            }
         };
         if self.small_copies_end <= self.now {
             state.copy_bytes_max = u64::MAX;

@@ -40,6 +40,8 @@ pub(super) struct SpaceState {
     pub headroom_bytes: u64,
     /// The index pages that only kept checkpoints name, and that further ones would free.
     pub dead_pages: usize,
+    /// The state in the larger of the kept checkpoints, if it has changed and may be written again.
+    pub stale_state_bytes: u64,
     /// A larger copy has just failed for lack of space.
     pub copy_bytes_max: u64,
 }
@@ -83,7 +85,9 @@ impl SpaceState {
             | SegmentHold::Messages => 0,
         };
         let pages = (self.dead_pages * PAGE_BYTES) as u64;
+        let may_have_shrunk = self.stale_state_bytes >= self.segment_bytes / 4;
         self.files.retired_bytes > 0
+            || may_have_shrunk && self.pressure() == SpacePressure::Critical
             || self.segments.iter().map(gain).sum::<u64>() + pages >= self.gain_bytes_min()
     }
 

@@ -297,6 +297,42 @@ impl CompactionHarness {
 }
 
 #[test]
+fn near_the_alarm_the_checkpoints_of_deleted_queues_are_freed_without_traffic() {
+    let disk = SimDisk::new();
+    disk.set_capacity(Some(1 << 30));
+    let mut harness = CompactionHarness::open(&disk);
+    let names = Vec::from_iter((0..40).map(|number| format!("q{number}")));
+    for name in &names {
+        harness.declare_as(QueueSpec {
+            arguments: [7; 20_000].into(),
+            ..QueueSpec::new(&**name, Durability::Durable)
+        });
+    }
+    harness.advance_time(30);
+    harness.checkpoint();
+    harness.checkpoint();
+    harness.event_loop.engine.cleaner.alarm_bytes = u64::MAX;
+    let taken = |harness: &CompactionHarness| {
+        let usage = harness.event_loop.engine.cleaner.usage();
+        usage.index_bytes + usage.reserve_bytes
+    };
+    harness.advance_time(30);
+    assert!(taken(&harness) > 30 * SEGMENT_BYTES, "{}", taken(&harness));
+    for name in names {
+        let change = TopologyChange::DeleteQueue { name: name.into() };
+        let deleted = harness.request(|token| Command::change(token, NamespaceId::DEFAULT, change));
+        deleted.unwrap();
+    }
+    harness.advance_time(30);
+    assert!(taken(&harness) < 6 * SEGMENT_BYTES, "{}", taken(&harness));
+    let checkpoints =
+        |it: &CompactionHarness| it.event_loop.engine.log_progress().upkeep.checkpoints;
+    let before = checkpoints(&harness);
+    harness.advance_time(60);
+    assert_eq!(checkpoints(&harness), before);
+}
+
+#[test]
 fn one_unsettled_message_in_each_of_a_hundred_segments_leaves_a_few_files() {
     let mut harness = CompactionHarness::open(&SimDisk::new());
     let (kept, flow) = (harness.declare("kept"), harness.declare("flow"));
