@@ -13,7 +13,9 @@ use mqtt::{
 };
 
 use crate::connection::{MqttConnection, MqttPhase};
+use crate::directory::is_assigned;
 use crate::fault::MqttFault;
+use crate::limits::RETURN_S_MIN;
 use crate::shared::{MqttOrder, MqttScope};
 use crate::token::MqttToken;
 use crate::wills::{LastWill, OrphanedWill, WillAuthor, WillWait};
@@ -212,6 +214,13 @@ impl MqttConnection {
         let due = scope.cx.steady_now().plus(delay_ms);
         match queue {
             Some(_) => scope.shared.wills.insert(client, due, orphan),
+            // An alarm has kept its pings unanswered, so the client may be well, and have given up the connection.
+            None if self.awaits_alarm && !is_assigned(&client.1) => {
+                let delay_end = scope.cx.steady_now();
+                let wait = WillWait::Return { delay_end };
+                let due = delay_end.plus(u64::from(RETURN_S_MIN) * 1000);
+                (scope.shared.wills).insert(client, due, OrphanedWill { wait, ..orphan });
+            }
             None => scope.will_due(self.session, client, orphan),
         }
     }

@@ -153,7 +153,7 @@ impl WillAuthor {
 pub(crate) enum WillWait {
     /// For its delay, or for the end of the session with this queue.
     Delay(QueueId),
-    /// For its client. The last lead has ended, and the client may be well.
+    /// For its client, which may be well: the last lead has ended, or an alarm has blocked the connection.
     Return { delay_end: SteadyTime },
     /// It is due, and waits only while the disk is full.
     Space,

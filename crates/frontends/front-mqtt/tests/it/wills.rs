@@ -323,6 +323,26 @@ fn a_will_outlasts_a_full_disk() {
 }
 
 #[test]
+fn the_will_of_a_blocked_publisher_waits_for_its_return() {
+    for (memory, disk) in [(true, false), (false, true)] {
+        let node = &mut harness();
+        let mut reader = watcher(node);
+        let peers = ["returns", "dead"].map(|id| MqttPeer::open(node, with_will(clean(id), &[])));
+        node.alarm(Alarms { memory, disk });
+        for mut peer in peers {
+            peer.publish(node, "data", "x", 0);
+            node.disconnect(peer.session);
+        }
+        MqttPeer::open(node, clean("returns"));
+        node.alarm(Alarms::NONE);
+        node.advance_time(1_000);
+        assert_eq!(reader.read(node), "");
+        node.advance_time(30_000);
+        assert_eq!(reader.read(node), WILL);
+    }
+}
+
+#[test]
 fn a_will_of_the_last_lead_precedes_a_newer_message_on_its_topic() {
     let node = &mut harness();
     // More than one turn publishes.
