@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
 use server::net::tls::ServerTls;
 
-use super::queries::{FindNamespace, ReportDamage, TakeOverview, TakeTime};
+use super::queries::{FindNamespace, ReportDamage, ReportStall, TakeOverview, TakeTime};
 use super::{cluster, lists};
 use crate::disk::{MeasureDisk, findings};
 use crate::error::ControlError;
@@ -81,7 +81,7 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
     if let Some(status) = state.cluster_view()? {
         let ranked = |harm| move |row| RankedFinding { harm, row };
         found.extend(cluster::outage(&status, &handle.role()).map(ranked(Harm::ClientsBlocked)));
-        let harm = match status.publishers_blocked {
+        let harm = match status.publishers_blocked || status.lacks_storing_majority() {
             true => Harm::ClientsBlocked,
             false => Harm::ClusterDegraded,
         };
@@ -258,6 +258,14 @@ fn blocked(
             ..Finding::new(FindingCode::DiskAlarm, text)
         };
         found.push(findings::explained(alarm, disk, handle)?);
+    }
+    if let Some(stall) = handle.ask(ReportStall)? {
+        let text = format!(
+            "{effect} a disk that hangs: a write to {} has not ended for {} s",
+            data_dir.display(),
+            stall.as_secs()
+        );
+        found.push(Finding::new(FindingCode::DiskStalled, text));
     }
     if overview.ports.is_suspended {
         let text = "the server accepts no connections: an operator has suspended its listeners";

@@ -2,6 +2,8 @@
 
 mod connections;
 
+use std::time::Duration;
+
 use crate::frontends;
 use broker::command_batch::PublishTally;
 use broker::counters::{
@@ -254,6 +256,18 @@ impl LoopQuery for ReportActivemq {
         let report = frontend.map(|frontend| frontend.activemq_report());
         let held_bytes = view.event_loop.engine.held_bytes() as u64;
         (report.unwrap_or_default(), held_bytes)
+    }
+}
+
+/// For how long the disk of this node has hung.
+pub struct ReportStall;
+
+impl LoopQuery for ReportStall {
+    type Answer = Option<Duration>;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Option<Duration> {
+        view.event_loop.engine.disk_stall()
     }
 }
 

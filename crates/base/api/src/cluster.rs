@@ -18,6 +18,10 @@ pub const DOUBT_ALARM: &str = "damaged_end";
 pub const BLOCKED_ALARM: &str =
     "publishers are blocked: the leader or too many voters have an alarm";
 
+/// The state of [`ClusterStatus::lacks_storing_majority`].
+pub const STOPPED: &str =
+    "nothing is confirmed until a majority of the voters stores entries again";
+
 /// Every node tells its status. The leader executes the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case", deny_unknown_fields)]
@@ -323,6 +327,17 @@ impl MemberRow {
         )
     }
 
+    /// Whether a confirm can count on it.
+    fn stores(&self) -> bool {
+        self.is_connected && !self.has_alarm(DOUBT_ALARM) && !self.is_stuck()
+    }
+
+    /// Whether it has a memory or disk alarm. Publishers need a majority without one.
+    fn is_short_of_room(&self) -> bool {
+        let resources = [AlarmResource::Memory, AlarmResource::Disk];
+        resources.iter().any(|it| self.has_alarm(it.name()))
+    }
+
     /// Whether it has reported damage that is not healed.
     pub fn is_damaged(&self) -> bool {
         self.has_alarm(DAMAGE_ALARM) || self.has_alarm(DOUBT_ALARM)
@@ -408,10 +423,13 @@ impl ClusterStatus {
             .iter()
             .filter(|member| member.name == self.name);
         let voters = self.members.iter().filter(|member| member.is_voter);
-        let has_majority = self.pair.is_none()
-            && !self.relies_on_witness
-            && self.storing_voters() > voters.count() / 2;
-        own.any(|it| it.is_voter && it.is_connected && !(it.is_stuck() && has_majority))
+        let reliable = self.reliable_voters();
+        let has_majority =
+            self.pair.is_none() && !self.relies_on_witness && reliable.len() > voters.count() / 2;
+        let is_dispensable = |it: &MemberRow| {
+            has_majority && (it.is_stuck() || it.is_short_of_room() && !reliable.contains(&it))
+        };
+        own.any(|it| it.is_voter && it.is_connected && !is_dispensable(it))
             && self.spare_voters().unwrap_or(0) == 0
     }
 
@@ -426,15 +444,32 @@ impl ClusterStatus {
         let majority = voters.count() / 2 + 1;
         let spare = match self.relies_on_witness {
             true => 0,
-            false => self.storing_voters().saturating_sub(majority),
+            false => self.reliable_voters().len().saturating_sub(majority),
         };
         (connected >= majority && !self.awaits_newer_log).then_some(spare)
     }
 
-    /// A stuck member still votes, but no confirm can count on it.
-    fn storing_voters(&self) -> usize {
-        let voters = (self.members.iter()).filter(|it| it.is_voter && it.is_connected);
-        (voters.filter(|it| !it.has_alarm(DOUBT_ALARM) && !it.is_stuck())).count()
+    /// The voters that store entries and have no alarm. Alarms are left out of account if they block the publishers
+    /// already: then a restart makes nothing worse, and may be the way to a larger disk.
+    fn reliable_voters(&self) -> Vec<&MemberRow> {
+        let voters = self.members.iter().filter(|it| it.is_voter);
+        let storing = voters.clone().filter(|it| it.stores());
+        let with_room = Vec::from_iter(storing.clone().filter(|it| !it.is_short_of_room()));
+        match with_room.len() > voters.count() / 2 {
+            true => with_room,
+            false => storing.collect(),
+        }
+    }
+
+    /// Whether a majority is connected, and too many of its members are stuck.
+    pub fn lacks_storing_majority(&self) -> bool {
+        let voters = self.members.iter().filter(|it| it.is_voter);
+        let has_quorum = self.pair.is_none() && self.spare_voters().is_some();
+        has_quorum && self.reliable_voters().len() <= voters.count() / 2
+    }
+
+    fn has_alarmed_voter(&self) -> bool {
+        (self.members.iter()).any(|it| it.is_voter && it.stores() && it.is_short_of_room())
     }
 
     /// How many disks have a confirm that counts the witness, in words.
@@ -517,6 +552,10 @@ impl ClusterStatus {
                 "only the leader can tell: this node reaches no majority".into()
             }
             None => "nothing is served until a majority of the voters is connected".into(),
+            Some(0) if self.lacks_storing_majority() => STOPPED.into(),
+            Some(0) if self.has_alarmed_voter() && !self.publishers_blocked => {
+                "publishers are blocked if a voter without an alarm fails, until it returns".into()
+            }
             Some(0) => "the cluster stops if another voter fails, until one returns".into(),
             Some(1) => "any one node can fail".into(),
             Some(spare) => format!("any {spare} nodes can fail"),
@@ -601,29 +640,43 @@ mod tests {
     }
 
     #[test]
-    fn beside_a_full_disk_only_its_own_node_may_stop() {
-        // `F` is full, and the first node answers.
+    fn beside_a_full_disk_or_an_alarm_only_its_own_node_may_stop() {
+        // `F` is full, `A` has the disk alarm, and the first node answers.
         for (members, spare, is_critical) in [
             ("VVV", 1, false),
             ("VVF", 0, true),
             ("FVV", 0, false),
             ("FFV", 0, true),
             ("VVVVF", 1, false),
+            ("VVA", 0, true),
+            ("AVV", 0, false),
+            ("AAA", 1, false),
+            ("VAA", 1, false),
+            ("VAF", 0, true),
         ] {
             let row = |(at, letter): (usize, char)| MemberRow {
                 name: at.to_string(),
                 is_voter: true,
                 is_connected: true,
                 lag_code: (letter == 'F').then_some(LagCode::DiskFull),
+                alarms: Vec::from_iter((letter == 'A').then(|| "disk".into())),
                 ..MemberRow::default()
             };
             let status = ClusterStatus {
                 name: "0".into(),
+                role: ClusterRole::Leader,
+                publishers_blocked: members.matches('V').count() < 2,
                 members: members.chars().enumerate().map(row).collect(),
                 ..ClusterStatus::default()
             };
             let found = (status.spare_voters(), status.is_critical());
             assert_eq!(found, (Some(spare), is_critical), "{members}");
+            let only_blocks = status
+                .assess_next_failure()
+                .starts_with("publishers are blocked");
+            assert_eq!(only_blocks, matches!(members, "VVA" | "AVV"), "{members}");
+            let is_stopped = status.assess_next_failure() == STOPPED;
+            assert_eq!(is_stopped, members == "FFV", "{members}");
         }
     }
 

@@ -72,6 +72,8 @@ struct PendingLogJobs {
     bytes: u64,
     /// The log thread does not know yet that it has idle work.
     has_idle_work: bool,
+    /// When the log thread last woke for work; `None` while it waits.
+    busy_since: Option<Instant>,
     sleep_state: SleepState,
     sync_pacer: SyncPacer,
     gathering: Gathering,
@@ -225,6 +227,10 @@ impl LogQueue {
         self.lock().sync_pacer.sync
     }
 
+    pub fn busy_since(&self) -> Option<Instant> {
+        self.lock().busy_since
+    }
+
     /// Blocks the log thread until there is work.
     pub fn wait(&self, rest: IdleWork) -> WakeReason {
         let idle_at = Instant::now()
@@ -235,6 +241,7 @@ impl LogQueue {
             };
         let mut waiting = self.lock();
         let mut paused = false;
+        waiting.busy_since = None;
         loop {
             let now = Instant::now();
             let (until, sleeper) = if waiting.urgent {
@@ -258,7 +265,7 @@ impl LogQueue {
                 }
                 (since + LAZY_WAIT, SleepState::UntilUrgent)
             } else if waiting.has_idle_work || now >= idle_at {
-                waiting.has_idle_work = false;
+                (waiting.has_idle_work, waiting.busy_since) = (false, Some(now));
                 return WakeReason::Idle;
             } else if idle_at <= now + LAZY_WAIT {
                 // That is soon enough for a lazy job, so none needs to wake this thread.
@@ -273,10 +280,12 @@ impl LogQueue {
             waiting = woken.expect("no holder of the queue panics").0;
             waiting.sleep_state = SleepState::Awake;
         }
+        let now = Instant::now();
         if paused {
             let messages = waiting.messages;
-            waiting.sync_pacer.paused(Instant::now(), messages);
+            waiting.sync_pacer.paused(now, messages);
         }
+        waiting.busy_since = Some(now);
         WakeReason::Jobs
     }
 }
@@ -329,6 +338,24 @@ mod tests {
         let mut builder = LogEntryBuilder::new();
         builder.push_facts(&vec![7; bytes]).expect("it is small");
         builder.finish(LogIndex::new(number), LogShard::new(1), Term(0), LogTime(0))
+    }
+
+    #[test]
+    fn the_log_thread_is_busy_from_one_wait_to_the_next() {
+        let queue = LogQueue::new(Duration::ZERO, false);
+        assert!(queue.busy_since().is_none());
+        queue.push(LogJob::Append(entry(1, 100)), JobPriority::Soon);
+        assert!(queue.wait(IdleWork::Nothing) == WakeReason::Jobs);
+        queue.take();
+        assert!(queue.busy_since().is_some());
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(|| queue.wait(IdleWork::Nothing));
+            while queue.busy_since().is_some() {
+                assert!(!thread.is_finished());
+            }
+            queue.request_idle_work();
+        });
+        assert!(queue.busy_since().is_some());
     }
 
     #[test]

@@ -325,6 +325,12 @@ impl Store {
         self.queue.sync_time()
     }
 
+    /// For how long the log thread has waited for its disk, if that is so long that the disk hangs.
+    pub fn stall(&self) -> Option<Duration> {
+        const STALL_MIN: Duration = Duration::from_secs(5);
+        Some(self.queue.busy_since()?.elapsed()).filter(|it| *it >= STALL_MIN)
+    }
+
     /// The last entry of the shard that may be applied: all awaited entries up to it are durable.
     pub fn ready(&self, shard: LogShard) -> LogIndex {
         let state = self.state(shard);

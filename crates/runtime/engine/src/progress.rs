@@ -34,6 +34,11 @@ pub struct UpkeepCounts {
 }
 
 impl BrokerEngine {
+    /// For how long the disk of the log has hung.
+    pub fn disk_stall(&self) -> Option<Duration> {
+        self.records.store.stall()
+    }
+
     pub fn log_progress(&self) -> LogProgress {
         let store = &self.records.store;
         let term = self.replica().map_or(store.last_term(SHARD), Replica::term);

@@ -200,8 +200,13 @@ fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
         "Size of the segments that compaction has written on this node",
         log.upkeep.compacted_bytes as f64,
     )?;
-    let sync_time = log
-        .sync_time
+    // A sync that hangs never enters the average.
+    let stall = scrape
+        .node
+        .control
+        .handle
+        .ask(control::queries::ReportStall)?;
+    let sync_time = (stall.or(log.sync_time))
         .as_ref()
         .map_or(f64::NAN, Duration::as_secs_f64);
     out.counter(

@@ -144,6 +144,7 @@ pub enum FindingCode {
     MemoryAlarm,
     DiskAlarm,
     DiskNearlyFull,
+    DiskStalled,
     PublishersSlowed,
     VhostFull,
     BacklogBlocks,
