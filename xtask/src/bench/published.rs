@@ -1,8 +1,8 @@
-//! The commands that have measured the documents' figures. The release check repeats them.
+//! The commands with which the release check measures the documents' figures.
 
 use super::{BenchSubject, report};
 
-/// Short enough for all of them to run in one and a half hours, so that the machine's speed drifts little.
+/// Shorter than the defaults, so that the speed of the machine drifts less between the tables.
 #[rustfmt::skip]
 const FLAGS: [(BenchSubject, &str); 12] = [
     (BenchSubject::Amqp, "--starts 1 --rounds 5 --seconds 5"),
