@@ -7,6 +7,7 @@
 //!
 //! An emulator runs the packages for another processor. Caveat: it needs more memory than the server, and
 //! it must generate code, so the memory is not measured, and the unit's restriction against that is lifted.
+//! The start without systemd is not tried there.
 
 use std::fs;
 use std::path::{Path, PathBuf};

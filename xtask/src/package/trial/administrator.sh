@@ -1,5 +1,6 @@
 # Install, use, back up, restore, upgrade, remove.
 must_fail() { if "$@"; then exit 1; fi; }
+is_emulated() { test -e /usr/lib/foreign/troika; }
 trap 'journalctl --no-pager --unit troika --unit rabbitmq-server | tail -n 40' EXIT
 
 . /guide.sh
@@ -10,8 +11,7 @@ dpkg-deb --contents /troika.deb | grep " \.$document$"
 dpkg-deb --contents /troika.deb | grep " \./usr/share/doc/troika/examples/rabbit.py$"
 # An idle server needs few megabytes, whatever the binary's allocator is. An emulator needs more.
 server=$(systemctl show --property MainPID --value troika)
-test -e /etc/systemd/system/troika.service.d/emulator.conf ||
-    test "$(awk '/RssAnon/ { print $2 }' "/proc/$server/status")" -lt 8000
+is_emulated || test "$(awk '/RssAnon/ { print $2 }' "/proc/$server/status")" -lt 8000
 troika queue declare orders
 troika send queue://orders --body "before the backup"
 systemctl reload troika
@@ -83,9 +83,9 @@ dpkg --purge theirs
 grep troika /usr/sbin/rabbitmqctl
 systemctl cat rabbitmq-server | grep "troika rabbitmq-server"
 
-# The same without systemd.
+# The same without systemd. The server then starts its own binary, which it cannot do in an emulator.
 systemctl stop troika
-unshare --mount sh -eux <<'END'
+is_emulated || unshare --mount sh -eux <<'END'
 mount -t tmpfs tmpfs /run/systemd
 dpkg --install /troika.deb
 service rabbitmq-server start

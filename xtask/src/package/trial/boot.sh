@@ -17,17 +17,16 @@ cp administrator.sh guide.sh tools.sh system/
 cp trial.service system/etc/systemd/system/
 if [ $# -gt 3 ]; then
     dpkg --root=system --add-architecture "$3"
-    # For the commands of the administrator, and for the service. It generates code, which the unit forbids.
-    printf '#!/bin/sh\nexec %s /usr/bin/troika "$@"\n' "$4" > system/usr/local/bin/troika
-    chmod 755 system/usr/local/bin/troika
-    # The tools run the binary by its whole path.
-    : > system/tools.sh
-    mkdir system/etc/systemd/system/troika.service.d
-    {
-        printf '[Service]\nMemoryDenyWriteExecute=no\nExecStart=\n'
-        dpkg-deb --fsys-tarfile "$2" | tar --extract --to-stdout ./usr/lib/systemd/system/troika.service |
-            sed --quiet "s|^ExecStart=|&$4 |p"
-    } > system/etc/systemd/system/troika.service.d/emulator.conf
+    # A script has the place of the binary, so that services and tools get the emulator, too.
+    mkdir system/usr/lib/foreign
+    chroot system dpkg-divert --quiet --no-rename --divert /usr/lib/foreign/troika /usr/bin/troika
+    printf '#!/bin/sh\nexec %s /usr/lib/foreign/troika "$@"\n' "$4" > system/usr/bin/troika
+    chmod 755 system/usr/bin/troika
+    # It generates code, which the units forbid.
+    for name in troika rabbitmq-server; do
+        mkdir "system/etc/systemd/system/$name.service.d"
+        printf '[Service]\nMemoryDenyWriteExecute=no\n' > "system/etc/systemd/system/$name.service.d/emulator.conf"
+    done
 fi
 if ! systemd-nspawn --quiet --directory system --machine "trial-$$" --register=no --keep-unit \
     --private-network --boot systemd.unit=trial.service systemd.default_timeout_start_sec=900 \
