@@ -1,7 +1,7 @@
 //! Operators' requests about the cluster, and what is wrong with it.
 
 use api::answer::{Finding, FindingCode};
-use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, STOPPED};
+use api::cluster::{CONFIRMS_NOTHING, ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
@@ -124,7 +124,7 @@ pub(super) fn warnings(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     let alarms = alarms.filter(|alarm| status.progress.as_ref() != Some(alarm));
     let alarms = alarms.map(|text| Finding::new(FindingCode::ClusterAtRisk, text.clone()));
     let stopped = (leads && status.lacks_storing_majority())
-        .then(|| Finding::new(FindingCode::ClusterAtRisk, STOPPED.to_owned()));
+        .then(|| Finding::new(FindingCode::ClusterAtRisk, CONFIRMS_NOTHING.to_owned()));
     let of_members = stopped.into_iter().chain(absent).chain(behind).chain(short);
     // Then an alarm says so.
     match status.publishers_blocked {

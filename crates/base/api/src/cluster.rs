@@ -19,7 +19,7 @@ pub const BLOCKED_ALARM: &str =
     "publishers are blocked: the leader or too many voters have an alarm";
 
 /// The state of [`ClusterStatus::lacks_storing_majority`].
-pub const STOPPED: &str =
+pub const CONFIRMS_NOTHING: &str =
     "nothing is confirmed until a majority of the voters stores entries again";
 
 /// Every node tells its status. The leader executes the others.
@@ -552,7 +552,7 @@ impl ClusterStatus {
                 "only the leader can tell: this node reaches no majority".into()
             }
             None => "nothing is served until a majority of the voters is connected".into(),
-            Some(0) if self.lacks_storing_majority() => STOPPED.into(),
+            Some(0) if self.lacks_storing_majority() => CONFIRMS_NOTHING.into(),
             Some(0) if self.has_alarmed_voter() && !self.publishers_blocked => {
                 "publishers are blocked if a voter without an alarm fails, until it returns".into()
             }

@@ -110,7 +110,7 @@ fn beside_a_full_disk_or_an_alarm_only_its_own_node_may_stop() {
             .assess_next_failure()
             .starts_with("publishers are blocked");
         assert_eq!(only_blocks, matches!(members, "VVA" | "AVV"), "{members}");
-        let is_stopped = status.assess_next_failure() == STOPPED;
+        let is_stopped = status.assess_next_failure() == CONFIRMS_NOTHING;
         assert_eq!(is_stopped, members == "FFV", "{members}");
     }
 }
