@@ -328,10 +328,14 @@ impl TestCluster {
 
     /// Runs the load generator on the clients' machine, once, with the queue `ballast`.
     pub fn bench(&self, words: &[&str]) -> Result<String, String> {
+        self.bench_at(self.leader()?, "ballast", words)
+    }
+
+    pub fn bench_at(&self, node: usize, queue: &str, words: &[&str]) -> Result<String, String> {
         let mut bench = Command::new(&self.binary);
-        bench.args(["bench", "amqp", "--quiet", "--keep", "--queue", "ballast"]);
+        bench.args(["bench", "amqp", "--quiet", "--keep", "--queue", queue]);
         bench.args(["--user", "ann", "--password", "sesame", "--host"]);
-        bench.arg(&self.nodes[self.leader()?].address).args(words);
+        bench.arg(&self.nodes[node].address).args(words);
         process::output(&mut self.network.at(CLIENTS, bench))
     }
 

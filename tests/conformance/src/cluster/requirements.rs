@@ -56,6 +56,13 @@ pub const SCENARIOS: &[ClusterCase] = &[
         )
     },
     at_all_nodes("one full or dead follower blocks nobody", weak_follower),
+    ClusterCase {
+        clients: &[],
+        ..ClusterCase::new(
+            "a full follower serves a new client that declares a queue",
+            client_of_full_follower,
+        )
+    },
     at_all_nodes(
         "with all disks full there is a leader, and consumers drain it",
         all_disks_full,
@@ -383,6 +390,24 @@ fn weak_follower(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.cluster.start(node)?;
     trial.wait_for_recovery()?;
     went_on(&Vec::from_iter(full.into_iter().chain([dead])))
+}
+
+fn client_of_full_follower(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    cluster.add_ballast(1)?;
+    cluster.wait_until_whole()?;
+    let full = others(cluster.wait_for_leader()?)[0];
+    cluster.wait("the follower lags because its disk is full", |cluster| {
+        cluster.nodes[full].fill_disk()?;
+        cluster.bench(&["--size", "65536", "--window", "8", "--fill", "8"])?;
+        let view = cluster.leader_view()?;
+        let member = view.member(&cluster.nodes[full].name);
+        expect(member["lag_code"] == "disk_full", &view.0)
+    })?;
+    cluster.bench_at(full, "new", &["--fill", "3"])?;
+    expect(cluster.messages("new")? == 3, "messages are missing")?;
+    Ok(String::new())
 }
 
 fn all_disks_full(trial: &mut ClusterTrial) -> Result<String, String> {

@@ -187,6 +187,14 @@ impl Replica {
         }
     }
 
+    /// Whether another member stores no further entry until its disk or its link recovers, or it has a copy.
+    pub fn is_stuck(&self, member: MemberNumber) -> bool {
+        use LagReason::{BelowFloor, DiskStalled, LinkStalled};
+        let reason = self.peer(member).and_then(|peer| self.lag_reason(peer));
+        matches!(reason, Some(BelowFloor | DiskStalled | LinkStalled))
+            || (self.connected_status(member)).is_some_and(|it| it.is_disk_full)
+    }
+
     /// Why the peer lacks what was committed T ago.
     pub(super) fn lag_reason(&self, peer: &PeerState) -> Option<LagReason> {
         if peer.flow.is_below_floor {

@@ -1,11 +1,13 @@
 //! Moves a client that has logged in to the [registered worker](crate::net::registered) of its own node.
 //!
 //! While that worker is registering, the client is not read, for at most T. A client that cannot move stays with this
-//! lead, and ends with it.
+//! lead, and ends with it. So does a client of a node that stores no entries, where the next change of the topology
+//! would end it.
 
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
+use cluster::MemberNumber;
 use gateway::frontend::Connections;
 use reattach::TrunkId;
 use reattach::clients::{ClientEntry, ClientMove};
@@ -23,6 +25,7 @@ impl Reactor {
         };
         for (session, since) in std::mem::take(&mut self.event_loop.connections.exportable) {
             let awaits_turn = self.event_loop.awaits_turn(session);
+            let replica = self.event_loop.engine.replica();
             let connections = &mut self.event_loop.connections;
             let Some(connection) = connections.of(session) else {
                 continue;
@@ -30,7 +33,12 @@ impl Reactor {
             let is_busy = awaits_turn || connection.has_output();
             let may_leave = connection.may_be_exported() && !self.routing.is_stopping;
             let way = may_leave.then(|| connection.member_trunk().cloned());
-            match way.and_then(|way| connections.registered.worker_for(way.as_ref())) {
+            let worker = way.and_then(|way| connections.registered.worker_for(way.as_ref()));
+            let is_stuck = |trunk: TrunkId| match (connections.registered.home(trunk), replica) {
+                (Some(WorkerHome::Member(it)), Some(own)) => own.is_stuck(MemberNumber(it.number)),
+                _ => false,
+            };
+            match worker.filter(|(trunk, _)| !is_stuck(*trunk)) {
                 Some((trunk, WorkerReadiness::Ready(_))) if !is_busy => {
                     if self.export(trunk, session).is_none() {
                         self.keep_at_lead(session);
