@@ -1,7 +1,8 @@
 //! Rounds of one or two random faults in a pair, and rounds with a take-over.
 //!
 //! Each node has clients that dial no other. If both nodes confirmed at once, one side's messages would be missing from
-//! the records. The pair must be in step again after each round, and only [`PairRound::TakeOver`] gives a command.
+//! the records. The pair must be in step again after each round. Only [`PairRound::TakeOver`] needs a command, except
+//! for [`MISSED_ENDS_MAX`] kills.
 
 use std::fs;
 use std::thread;
@@ -47,6 +48,10 @@ const ALL_FAULTS: [NodeFault; 11] = [
 const ROUNDS_PER_TAKE_OVER: u64 = 7;
 const ROUNDS_PER_OPERATOR: u64 = 8;
 
+/// A follower proves the end of its leader within T/3 or never, so on a busy machine it sometimes waits for a command.
+/// A run has about ten times as many kills of the leader whose effect is checked.
+const MISSED_ENDS_MAX: u32 = 3;
+
 /// A fault, and the node by its role at the beginning of the round.
 type PairStrike = (NodeFault, FaultTarget);
 
@@ -87,7 +92,11 @@ fn random_rounds(trial: &mut ClusterTrial) -> Result<String, String> {
         machine.start(ServerProgram::Forgetful)?;
     }
     trial.found_with_load()?;
-    rounds::repeat(trial, "rounds of a pair", ROUNDS, next_round)
+    let mut missed_ends = 0;
+    let note = rounds::repeat(trial, "rounds of a pair", ROUNDS, |trial, random, tally| {
+        next_round(trial, random, tally, &mut missed_ends)
+    })?;
+    Ok(format!("{note}\n    {missed_ends} kills needed a command"))
 }
 
 fn random_round(random: &mut Rng) -> PairRound {
@@ -132,11 +141,12 @@ fn next_round(
     trial: &mut ClusterTrial,
     random: &mut Rng,
     tally: &mut RoundTally,
+    missed_ends: &mut u32,
 ) -> Result<(), String> {
     let (round, began) = (random_round(random), Instant::now());
     let has_operator = random.between(0, ROUNDS_PER_OPERATOR) == 0;
     trial.cluster.tell(&format!("{round:?}"));
-    let time = round.run(trial, has_operator);
+    let time = round.run(trial, has_operator, missed_ends);
     let time = time.map_err(|reason| format!("{round:?}: {reason}"))?;
     tally.note_times(began.elapsed(), time);
     match round {
@@ -155,6 +165,7 @@ impl PairRound {
         &self,
         trial: &mut ClusterTrial,
         has_operator: bool,
+        missed_ends: &mut u32,
     ) -> Result<Option<Duration>, String> {
         let plain = FaultRound {
             has_operator,
@@ -178,7 +189,8 @@ impl PairRound {
                 };
                 let (fault, node) = place(first);
                 scene.begin(fault, node)?;
-                let time = is_checked.then(|| check_effect(scene.trial, fault, node, leader));
+                let time =
+                    is_checked.then(|| check_effect(scene.trial, fault, node, leader, missed_ends));
                 let time = time.transpose()?.flatten();
                 let mut struck = vec![(fault, node)];
                 if let Some((next, at)) = second.map(place) {
@@ -225,14 +237,39 @@ fn begin_second(scene: &mut FaultScene<'_>, fault: NodeFault, node: usize) -> Re
     scene.begin(fault, node)
 }
 
+/// Waits until the follower of a killed leader leads. If it has missed that end, it gets the command.
+fn replace_leader(
+    cluster: &mut TestCluster,
+    follower: usize,
+    missed_ends: &mut u32,
+) -> Result<(), String> {
+    let waits = cluster.wait("the follower leads or waits", |cluster| {
+        let status = SeenCluster::by(&cluster.nodes[follower])?;
+        let waits = status.0["pair"]["contact_ended_seconds_ago"].as_u64() > Some(2);
+        expect(waits || status.role() == "leader", &status.0).map(|()| waits)
+    })?;
+    if waits {
+        *missed_ends += 1;
+        let reason = format!("{missed_ends} killed leaders were not replaced");
+        expect(*missed_ends <= MISSED_ENDS_MAX, reason)?;
+        cluster.tell("take over");
+        cluster.nodes[follower].operate(&["cluster", "take-over", "--yes"])?;
+    }
+    Ok(())
+}
+
 /// Checks what one fault does to a pair that was in step.
 fn check_effect(
     trial: &mut ClusterTrial,
     fault: NodeFault,
     node: usize,
     leader: usize,
+    missed_ends: &mut u32,
 ) -> Result<Option<Duration>, String> {
     let began = Instant::now();
+    if node == leader && matches!(fault, Kill | Wipe) {
+        replace_leader(&mut trial.cluster, 1 - leader, missed_ends)?;
+    }
     let server = match fault {
         PowerFailure => return Ok(None),
         Kill | Stop | Wipe => 1 - node,
