@@ -393,6 +393,10 @@ impl SimScenario {
         if trouble || idled.is_err() {
             self.crash()?;
         }
+        // A paused session gets no messages, so its reads wait.
+        for session in std::mem::take(&mut self.paused) {
+            self.node.batch().push(session, Command::Resume);
+        }
         for _ in 0..8 {
             self.node.now = self.node.now.plus(4_000);
             self.node.run_until_idle()?;
