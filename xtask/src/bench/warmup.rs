@@ -1,4 +1,4 @@
-//! Warms a broker up until its CPU time per message is [steady](super::steady), and then measures all rounds.
+//! Warms a broker up until its CPU time per message is [steady], and then measures all rounds.
 //!
 //! The rounds follow each other without a pause. Two warm brokers cannot alternate fairly: clients in Java would
 //! start cold in each round, and the idle broker would still take CPU time. Instead, whole starts alternate.

@@ -102,7 +102,7 @@ pub struct Dispatch {
     consumers: ConsumerTable,
     sessions: IdMap<SessionId, SessionDispatch>,
     pub(crate) dismissals: Dismissals,
-    /// Nothing is delivered, expires or is dropped, because sessions are being [restored](restored).
+    /// Nothing is delivered, expires or is dropped, because sessions are being [restored].
     pub(crate) is_suspended: bool,
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,

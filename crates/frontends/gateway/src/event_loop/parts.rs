@@ -46,7 +46,7 @@ pub trait Engine {
 
     fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace;
 
-    /// See [`EventLoop::time_skipped`].
+    /// See [`EventLoop::time_skipped`](super::EventLoop::time_skipped).
     fn time_skipped(&mut self, ms: u64);
 
     /// Whether any alarm is raised. Called once per change; a lead begins without one.

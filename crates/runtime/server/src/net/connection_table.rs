@@ -82,7 +82,7 @@ pub struct ConnectionTable {
     grpc_count: usize,
     /// Those whose socket is at another member.
     remote_count: usize,
-    /// Connections to an [internal](Endpoint::is_internal) endpoint. They are in no other count.
+    /// Connections to an internal endpoint. They are in no other count.
     internal_count: usize,
     /// Connections since the start.
     opened: u64,
