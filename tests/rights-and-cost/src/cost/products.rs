@@ -166,7 +166,12 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
             } else {
                 0
             };
-            if let Some(text) = excess(cost, traffic + copied, count) {
+            // Each filter costs a subscription, and then a copy that is read from the disk and logged alone.
+            let places = match product {
+                LimitProduct::Retained => count + count / 2,
+                _ => count,
+            };
+            if let Some(text) = excess(cost, traffic + copied, places) {
                 violations.insert(format!("{interface:?}, {product:?} × {count}"), text);
             }
         }
