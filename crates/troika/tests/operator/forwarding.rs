@@ -127,12 +127,16 @@ fn changes(leader: &SeenMember, follower: &SeenMember, attempt: u32) -> Result<(
     );
     let lines = follower.api("POST /troika/control", r#"{"list":{"what":"queues"}}"#, 200)?;
     require!(lines.to_string().contains(&queue), lines);
-    let status = follower.json("status --json")?;
-    require!(
-        status["queues"] != 0 && status["process"] != leader.status["process"],
-        status
-    );
-    require!(status["cluster"]["members_seen_by"] == leader.name, status);
+    // The status does not wait for a slow leader, and then has only the follower's own figures.
+    soon(|| {
+        let status = follower.json("status --json")?;
+        require!(
+            status["queues"] != 0 && status["process"] != leader.status["process"],
+            status
+        );
+        require!(status["cluster"]["members_seen_by"] == leader.name, status);
+        Ok(())
+    })?;
     let report = follower.get("/troika/report")?;
     require!(report["queues"].to_string().contains(&queue), report);
     Ok(())

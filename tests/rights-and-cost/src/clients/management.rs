@@ -1,5 +1,8 @@
 //! RabbitMQ's HTTP API, with Troika's routes.
 
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
 use serde_json::{Value, json};
 
 use super::http::{HttpCaller, segment};
@@ -57,9 +60,14 @@ const FOR_ADMINISTRATORS: &[(&str, &str)] = &[
     ("GET", "/troika/log"),
 ];
 
+/// The server closes an idle connection after 75 s. The operator must always get through, so it connects anew.
+const OPERATOR_IDLE_MAX: Duration = Duration::from_secs(30);
+
 pub struct ManagementActor {
     caller: HttpCaller,
     user: String,
+    address: SocketAddr,
+    called_at: Instant,
 }
 
 impl ManagementActor {
@@ -67,11 +75,17 @@ impl ManagementActor {
         ManagementActor {
             caller: HttpCaller::open(server, Interface::Management, user),
             user: user.into(),
+            address: server.address(Interface::Management),
+            called_at: Instant::now(),
         }
     }
 
     /// `path` is below `/api`. A body of `null` is left out.
     pub fn call(&mut self, method: &str, path: &str, body: &Value) -> bool {
+        if self.user == OPERATOR && self.called_at.elapsed() > OPERATOR_IDLE_MAX {
+            self.caller.wire = RecordedWire::connect(self.address);
+        }
+        self.called_at = Instant::now();
         let body = Some(body).filter(|body| !body.is_null());
         let body = body.map(Value::to_string).unwrap_or_default();
         self.caller.call(method, &format!("/api{path}"), &body)

@@ -3,6 +3,7 @@ package troika.rocketmq;
 import java.util.Queue;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
@@ -34,6 +35,8 @@ public final class Encrypted {
           }
           String topic = s.name("Encrypted");
           DefaultMQProducer producer = Access.producer(s, "encrypted", keys);
+          // The client sets up TLS within its first request, whose 3 s are too few on a busy machine.
+          s.await("a route over TLS", () -> hasRoute(producer));
           producer.send(Rocket.message(topic, "TagA", "small"));
           producer.send(new Message(topic, "TagA", new byte[1_000_000]));
           DefaultMQPushConsumer consumer =
@@ -48,5 +51,13 @@ public final class Encrypted {
           producer.shutdown();
           s.ok("trust: " + s.arg("trust"));
         });
+  }
+
+  private static boolean hasRoute(DefaultMQProducer producer) {
+    try {
+      return !producer.fetchPublishMessageQueues(producer.getCreateTopicKey()).isEmpty();
+    } catch (MQClientException e) {
+      return false;
+    }
   }
 }
