@@ -5,6 +5,7 @@
   import { live } from '../lib/live.svelte';
   import type { Permission, UserRow, Vhost } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import EditUser from '../parts/EditUser.svelte';
@@ -33,7 +34,7 @@
       <button class="primary" onclick={() => (adding = 'user')}><Icon name="plus" /> {t('user.add')}</button>
     </header>
     <Failure error={users.error} />
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>
@@ -66,7 +67,7 @@
     {/if}
   </header>
   <Failure error={vhosts.error} />
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -8,6 +8,7 @@
   import { live } from '../lib/live.svelte';
   import { notify } from '../lib/notices.svelte';
   import { go, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import BridgeEnd from '../parts/BridgeEnd.svelte';
   import BridgeFault from '../parts/BridgeFault.svelte';
@@ -70,8 +71,7 @@
   {#if bridge.links.length > 0}
     <section>
       <h2>{t('bridge.links')}</h2>
-      <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
-      <div class="scroll" tabindex="0">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

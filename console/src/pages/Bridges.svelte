@@ -6,6 +6,7 @@
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import BridgeEnd from '../parts/BridgeEnd.svelte';
@@ -44,7 +45,7 @@
   {#if rows.data.items.length === 0}
     <p class="empty">{rows.data.total_count === 0 ? t('bridges.empty') : t('filter.empty')}</p>
   {:else}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -8,6 +8,7 @@
   import { notify } from '../lib/notices.svelte';
   import { type Channel, clientName, type Connection, type Consumer, protocolName } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import State from '../parts/ConnectionState.svelte';
   import Consumers from '../parts/Consumers.svelte';
@@ -112,7 +113,7 @@
   {#if channels.data && channels.data.length > 0}
     <section>
       <h2>{t('channels')}</h2>
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

@@ -6,6 +6,7 @@
   import { live } from '../lib/live.svelte';
   import { clientName, type Connection, protocolName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
   import Icon from '../parts/Icon.svelte';
@@ -28,7 +29,7 @@
   {#if rows.data.items.length === 0}
     <p class="empty">{rows.data.total_count === 0 ? t('connections.empty') : t('filter.empty')}</p>
   {:else}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

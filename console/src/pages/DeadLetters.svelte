@@ -12,6 +12,7 @@
     type StoredMessage,
   } from '../lib/messages';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -63,7 +64,7 @@
 {:else if rows.data?.length === 0}
   <p class="empty">{t('dead_letters.none')}</p>
 {:else if rows.data}
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -7,6 +7,7 @@
   import { live } from '../lib/live.svelte';
   import { type Destination, type Kind, pageOf, typeOf, type Vhost } from '../lib/objects';
   import { change, route, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Declare from '../parts/Declare.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -79,7 +80,7 @@
       {rows.data.total_count === 0 ? t('destinations.empty') : t('filter.empty')}
     </p>
   {:else}
-    <div class="scroll" style:--name-width="16rem">
+    <div class="scroll" style:--name-width="16rem" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -5,6 +5,7 @@
   import { diagnose, isOfDisk, pageOfOwner } from '../lib/diagnosis';
   import { bytes } from '../lib/format';
   import { live, polled } from '../lib/live.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import DiskParts from '../parts/DiskParts.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -34,7 +35,7 @@
 
   <section>
     <h2>{t('vhosts')}</h2>
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>
@@ -67,7 +68,7 @@
       <p class="none">{t('top.none')}</p>
     {:else}
       <p>{t('disk.owners.about')}</p>
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

@@ -4,6 +4,7 @@
   import { get } from '../lib/api';
   import { bytes } from '../lib/format';
   import { polled } from '../lib/live.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
   import Gauge from '../parts/Gauge.svelte';
@@ -52,7 +53,7 @@
     {#if report.data.connections.length === 0}
       <p class="none">{t('top.none')}</p>
     {:else}
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

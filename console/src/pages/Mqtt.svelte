@@ -6,6 +6,7 @@
   import { Listing, type Page } from '../lib/listing';
   import { polled } from '../lib/live.svelte';
   import { change, route, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -63,7 +64,7 @@
 {#if page?.items.length === 0}
   <p class="empty">{page.total_count === 0 ? t(`mqtt.${view}.none`) : t('filter.empty')}</p>
 {:else if page}
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

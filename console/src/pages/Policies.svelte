@@ -3,6 +3,7 @@
   import { get, path, request } from '../lib/api';
   import { live } from '../lib/live.svelte';
   import type { Policy, Vhost } from '../lib/objects';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
@@ -32,7 +33,7 @@
   {#if policies.length === 0}
     <p class="none">{t('policies.none')}</p>
   {:else}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -7,6 +7,7 @@
   import { live } from '../lib/live.svelte';
   import { kindOfQueue, typeOf } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import ChangeTopic from '../parts/ChangeTopic.svelte';
   import Confirm from '../parts/Confirm.svelte';
@@ -89,7 +90,7 @@
       <section>
         <h2>{t('kinds.group')}</h2>
         {#if groups.length === 0}<p class="none">{t('topic.groups.none')}</p>{:else}
-          <div class="scroll">
+          <div class="scroll" {@attach scrollsByKeys}>
             <table>
               <tbody>
                 {#each groups as group (group.name)}
@@ -107,7 +108,7 @@
       </section>
       <section>
         <h2>{t('partitions')}</h2>
-        <div class="scroll">
+        <div class="scroll" {@attach scrollsByKeys}>
           <table>
             <thead>
               <tr>

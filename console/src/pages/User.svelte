@@ -4,6 +4,7 @@
   import { live } from '../lib/live.svelte';
   import type { Permission, UserRow, Vhost } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
@@ -45,7 +46,7 @@
   <section>
     <h2>{t('permissions')}</h2>
     <p class="none">{t('permissions.about')}</p>
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -4,6 +4,7 @@
   import { get } from '../lib/api';
   import { exactTime, until } from '../lib/format';
   import { live } from '../lib/live.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
@@ -20,7 +21,7 @@
   {#if certificates.data?.length === 0}
     <p class="none">{t('certificates.none')}</p>
   {:else if certificates.data}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

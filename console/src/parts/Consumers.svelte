@@ -2,6 +2,7 @@
   import { count } from '../lib/format';
   import type { Consumer } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
 
   interface Props {
@@ -17,7 +18,7 @@
 {#if consumers.length === 0}
   <p class="none">{none}</p>
 {:else}
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -2,6 +2,7 @@
 <script lang="ts">
   import type { Arguments } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import SettingValue from './SettingValue.svelte';
 
@@ -18,7 +19,7 @@
 {#if Object.keys({ ...declared, ...effective }).length === 0}
   <p class="none">{t('settings.none')}</p>
 {:else}
-  <div class="scroll narrow">
+  <div class="scroll narrow" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -2,6 +2,7 @@
 <script lang="ts">
   import type { ConsumerRow } from '../lib/answers';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
 
   interface Props {
@@ -13,7 +14,7 @@
   const { vhost, members, hasGroups = false }: Props = $props();
 </script>
 
-<div class="scroll">
+<div class="scroll" {@attach scrollsByKeys}>
   <table>
     <thead>
       <tr>

@@ -3,6 +3,7 @@
   import type { GroupQueueRow } from '../lib/answers';
   import { count } from '../lib/format';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
 
   const { vhost, queues }: { vhost: string; queues: GroupQueueRow[] } = $props();
@@ -17,8 +18,7 @@
   );
 </script>
 
-<!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
-<div class="scroll" tabindex="0">
+<div class="scroll" {@attach scrollsByKeys}>
   <table>
     <thead>
       <tr>

@@ -2,13 +2,14 @@
 <script lang="ts">
   import type { HeldMemory } from '../lib/answers';
   import { bytes } from '../lib/format';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Name from './Name.svelte';
 
   const { label, rows }: { label: string; rows: HeldMemory[] } = $props();
 </script>
 
-<div class="scroll">
+<div class="scroll" {@attach scrollsByKeys}>
   <table>
     <thead><tr><th scope="col">{label}</th><th scope="col" class="number">{t('size')}</th></tr></thead>
     <tbody>

@@ -8,6 +8,7 @@
 <script lang="ts">
   import { coded } from '../lib/codes';
   import { count } from '../lib/format';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
@@ -25,7 +26,7 @@
 {#if preview.objects.length === 0}
   <p>{t('definitions.same')}</p>
 {:else}
-  <div class="scroll list">
+  <div class="scroll list" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -5,6 +5,7 @@
   import { aligned, levels, type Line, rates, timesOf } from '../lib/history';
   import { kindOfQueue } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Chart from './Chart.svelte';
   import KindMark from './KindMark.svelte';
@@ -66,7 +67,7 @@
 <section>
   <h2>{t('topic.subscribers')}</h2>
   {#if subscribers.length === 0}<p class="none">{t('topic.subscribers.none')}</p>{:else}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -3,6 +3,7 @@
   import { bytes, count } from '../lib/format';
   import { asDeadLetter, type Source, type StoredMessage } from '../lib/messages';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
   import Message from './Message.svelte';
@@ -53,7 +54,7 @@
   }
 </script>
 
-<div class="scroll">
+<div class="scroll" {@attach scrollsByKeys}>
   <table>
     <thead>
       <tr>

@@ -6,6 +6,7 @@
   import { polled } from '../lib/live.svelte';
   import { type Connection, protocolName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Time from './Time.svelte';
@@ -30,7 +31,7 @@
   {const { items, filtered_count: all } = $derived(found.data)}
   <section>
     <h2>{t('mqtt.publishers')}</h2>
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

@@ -7,6 +7,7 @@
   import { polled } from '../lib/live.svelte';
   import { type DeadLetterCount, listScheduled } from '../lib/messages';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t, wordOr } from '../lib/words.svelte';
 
@@ -42,7 +43,7 @@
 {#if due.length > 0 || dead.data?.length}
   <section>
     <h2>{t('queue.elsewhere')}</h2>
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <tbody>
           {#if due.length > 0}

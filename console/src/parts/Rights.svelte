@@ -6,6 +6,7 @@
   import { live } from '../lib/live.svelte';
   import { pageOf } from '../lib/objects';
   import { change, route, to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
@@ -46,7 +47,7 @@
     {#if rights.data?.items.length === 0}
       <p class="empty">{rights.data.total_count === 0 ? t('destinations.empty') : t('filter.empty')}</p>
     {:else if rights.data}
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

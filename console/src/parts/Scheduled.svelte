@@ -4,6 +4,7 @@
   import { polled } from '../lib/live.svelte';
   import { cancelScheduled, jmsDestination, listScheduled, type StoredMessage } from '../lib/messages';
   import { change, route } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
@@ -43,7 +44,7 @@
 {#if found.data?.messages.length === 0}
   <p class="empty">{t('scheduled.none')}</p>
 {:else if found.data}
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

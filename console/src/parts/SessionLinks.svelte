@@ -4,6 +4,7 @@
   import { count } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import type { Session } from '../lib/objects';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
 
   const { url }: { url: string } = $props();
@@ -21,7 +22,7 @@
   {#if links?.length === 0}
     <p class="none">{t('connection.links.none')}</p>
   {:else if links}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

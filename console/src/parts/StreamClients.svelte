@@ -3,6 +3,7 @@
   import type { StreamConsumerRow, StreamPublisherRow, StreamTrackingRow } from '../lib/answers';
   import { count } from '../lib/format';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t, type Word } from '../lib/words.svelte';
 
   interface Props {
@@ -36,7 +37,7 @@
   {#if rows.length > 0}
     <section>
       <h2>{t(title)}</h2>
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>

@@ -4,6 +4,7 @@
   import { get, path, request } from '../lib/api';
   import { live } from '../lib/live.svelte';
   import { exchangeName, type TopicPermission } from '../lib/objects';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Dialog from './Dialog.svelte';
@@ -44,7 +45,7 @@
   <p class="none">{t('topic_permissions.about')}</p>
   <Failure error={rows.error} />
   {#if rows.data && rows.data.length > 0}
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

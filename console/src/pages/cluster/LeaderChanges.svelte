@@ -2,6 +2,7 @@
 <script lang="ts">
   import type { LeaderChangeRow } from '../../lib/answers';
   import { count } from '../../lib/format';
+  import { scrollsByKeys } from '../../lib/scrolling';
   import { t, wordOr } from '../../lib/words.svelte';
   import Time from '../../parts/Time.svelte';
 
@@ -12,7 +13,7 @@
 {#if changes.length > 0}
   <section>
     <h2>{t('cluster.changes')}</h2>
-    <div class="scroll">
+    <div class="scroll" {@attach scrollsByKeys}>
       <table>
         <thead>
           <tr>

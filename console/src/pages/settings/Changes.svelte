@@ -5,6 +5,7 @@
   import { coded } from '../../lib/codes';
   import { Listing, type Page } from '../../lib/listing';
   import { live } from '../../lib/live.svelte';
+  import { scrollsByKeys } from '../../lib/scrolling';
   import { t } from '../../lib/words.svelte';
   import Failure from '../../parts/Failure.svelte';
   import NameFilter from '../../parts/NameFilter.svelte';
@@ -26,8 +27,7 @@
 {#if changes.data?.items.length === 0}
   <p class="empty">{changes.data.total_count === 0 ? t('changes.none') : t('filter.empty')}</p>
 {:else if changes.data}
-  <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
-  <div class="scroll" tabindex="0">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

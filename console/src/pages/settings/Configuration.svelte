@@ -4,6 +4,7 @@
   import { get } from '../../lib/api';
   import { live } from '../../lib/live.svelte';
   import { change, route } from '../../lib/route.svelte';
+  import { scrollsByKeys } from '../../lib/scrolling';
   import { t } from '../../lib/words.svelte';
   import Failure from '../../parts/Failure.svelte';
   import NameFilter from '../../parts/NameFilter.svelte';
@@ -31,7 +32,7 @@
 {#if shown?.length === 0}
   <p class="empty">{t('filter.empty')}</p>
 {:else if shown}
-  <div class="scroll">
+  <div class="scroll" {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -5,6 +5,7 @@
   import { duration } from '../../lib/format';
   import { live } from '../../lib/live.svelte';
   import { type Listener, type Member, type Overview, isOwn } from '../../lib/objects';
+  import { scrollsByKeys } from '../../lib/scrolling';
   import { session } from '../../lib/session.svelte';
   import { t } from '../../lib/words.svelte';
   import Certificates from '../../parts/Certificates.svelte';
@@ -58,7 +59,7 @@
     </section>
     <section>
       <h2>{t('listeners')}</h2>
-      <div class="scroll">
+      <div class="scroll" {@attach scrollsByKeys}>
         <table>
           <thead>
             <tr>
