@@ -69,8 +69,9 @@ def sparkplug(s):
 
 @step("a port for each virtual host", "inside outside")
 def ports(s):
-    found = {it["port"] for it in api(s, "GET", "overview")["listeners"] if it["protocol"] == "mqtt"}
-    (s.args["plant"],) = found - {int(s.args["mqtt"])}
+    listeners, usual = api(s, "GET", "overview")["listeners"], int(s.args["mqtt"])
+    node = next(it["node"] for it in listeners if it["port"] == usual and it["ip_address"] == s.host)
+    (s.args["plant"],) = {it["port"] for it in listeners if (it["node"], it["protocol"]) == (node, "mqtt")} - {usual}
     api(s, "PUT", "vhosts/plant", description="for devices")
     api(s, "PUT", "permissions/plant/guest", configure=".*", write=".*", read=".*")
     api(s, "PUT", "global-parameters/mqtt_port_to_vhost_mapping", value={s.args["plant"]: "plant"})

@@ -19,11 +19,12 @@ final class MqadminRefusals {
     String controller = " -a " + names;
     String parent = " -p " + run.topic;
     String group = " -g " + run.group;
-    String offset = "#MasterCommitLogMaxOffset\\s+(\\d+)";
+    // A follower answers as a slave.
+    String offset = "#(?:Master)?CommitLogMaxOffset\\s+(\\d+)";
     String before = Mqadmin.find(tool.expect("haStatus" + broker, "#MasterAddr", offset), offset);
     tool.expect("sendMessage -p more -t " + run.topic, "SEND_OK");
-    String after = Mqadmin.find(tool.expect("haStatus" + broker, offset), offset);
-    run.s.check(Long.parseLong(before) < Long.parseLong(after), "the log grows from " + before + " to " + after);
+    run.s.await("the log grows from " + before, () ->
+        Long.parseLong(before) < Long.parseLong(Mqadmin.find(tool.expect("haStatus" + broker, offset), offset)));
     String metadata = tool.run("getControllerMetaData" + controller);
     String replicas = tool.run("getSyncStateSet -b broker-a" + controller);
     String elected = tool.run("electMaster -b 99 -bn broker-a" + controller + Mqadmin.CLUSTER);
