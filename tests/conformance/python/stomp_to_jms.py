@@ -27,7 +27,8 @@ def ask(s):
         s.check("STOMP" in [connection["protocol"] for connection in json.load(answer)], "listed as STOMP")
     with urllib.request.urlopen(f"http://{s.host}:{s.args['metrics']}/metrics") as answer:
         lines = answer.read().decode().splitlines()
-    for protocol in ("stomp", "openwire"):
+    # The leader counts the messages of the clients that a follower relays.
+    for protocol in () if "follower" in s.args else ("stomp", "openwire"):
         s.check(f'rabbitmq_global_messages_received_total{{protocol="{protocol}"}} 3' in lines, f"count of {protocol}")
     peer.close()
     s.ok("operators")

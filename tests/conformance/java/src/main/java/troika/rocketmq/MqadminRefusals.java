@@ -20,7 +20,8 @@ final class MqadminRefusals {
     String parent = " -p " + run.topic;
     String group = " -g " + run.group;
     // A follower answers as a slave.
-    String offset = "#(?:Master)?CommitLogMaxOffset\\s+(\\d+)";
+    String role = run.s.arg("follower", "").isEmpty() ? "Master" : "";
+    String offset = "#" + role + "CommitLogMaxOffset\\s+(\\d+)";
     String before = Mqadmin.find(tool.expect("haStatus" + broker, "#MasterAddr", offset), offset);
     tool.expect("sendMessage -p more -t " + run.topic, "SEND_OK");
     run.s.await("the log grows from " + before, () ->
