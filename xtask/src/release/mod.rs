@@ -24,7 +24,7 @@ use record::{Outcome, Record};
 use steps::Step;
 
 pub const USAGE: &str = "       cargo xtask release-check [--only TEXT] [--again] [--table]
-                                 [--troika FILE] [--advisories DIR]";
+                                 [--troika FILE] [--profile FILE] [--advisories DIR]";
 
 pub const HELP: &str =
     "release-check   all that CI leaves out, which takes many hours; goes on where it has stopped
@@ -32,6 +32,7 @@ pub const HELP: &str =
         --again         repeats those steps from their beginning, even if they have passed
         --table         runs nothing
         --troika F      an existing release build for the upgrades, the soak and the benchmarks
+        --profile F     for the packages, that of an attempt that has failed after recording it
         --advisories D  a copy of RustSec's database; without it, that step fetches one if it can";
 
 /// Precedes each command in a log.
@@ -43,6 +44,7 @@ struct ReleaseOptions<'a> {
     is_repeated: bool,
     runs_nothing: bool,
     troika: Option<&'a str>,
+    profile: Option<&'a str>,
     advisories: Option<&'a str>,
 }
 
@@ -56,6 +58,7 @@ impl<'a> ReleaseOptions<'a> {
                 "--again" => options.is_repeated = true,
                 "--table" => options.runs_nothing = true,
                 "--troika" => options.troika = Some(value()?),
+                "--profile" => options.profile = Some(value()?),
                 "--advisories" => options.advisories = Some(value()?),
                 _ => return Err(format!("unknown argument \"{word}\"\n{USAGE}")),
             }

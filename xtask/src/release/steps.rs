@@ -70,7 +70,8 @@ pub fn all(options: &ReleaseOptions<'_>, dir: &Path) -> Result<Vec<Step>, String
         let fuzz = xtask(&[&["fuzz", "run", name, FUZZING_TIME, FAILURES_ONLY]]);
         steps.push(Step::new(format!("fuzz {name}"), [fuzz]));
     }
-    steps.push(Step::new("packages", [xtask(&[&["dist"]])]));
+    let profile = options.profile.map_or(vec![], |it| vec!["--profile", it]);
+    steps.push(Step::new("packages", [xtask(&[&["dist"], &profile])]));
     let install = xtask(&[&["test", "--filter", "cargo install"]]);
     steps.push(Step::new("cargo install", [install]));
     let packaged = packaged_binary()?.display().to_string();
