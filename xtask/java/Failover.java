@@ -1,6 +1,5 @@
 import com.rabbitmq.client.Address;
 import com.rabbitmq.client.Channel;
-import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.MessageProperties;
 import com.rabbitmq.client.ShutdownSignalException;
@@ -10,77 +9,98 @@ import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
  * A publisher that reconnects as fast as it can. It is run from its source, with the jars of PerfTest.
  *
- * <p>Arguments: a quorum queue, and the addresses of all nodes. For each address on the standard input, it connects
- * to that node, and prints {@code confirmed} when a message is. Then it publishes until the connection is lost,
- * connects to any node, and prints {@code resumed} at the first confirm there.
+ * <p>Arguments: a quorum queue, and the addresses of all nodes. Each round has three lines on the standard input. The
+ * first is the address of the node at which it begins to publish. It answers the other two after its next confirm,
+ * with the longest time between two confirms in microseconds and the connections that it has lost, both since its
+ * last answer.
  */
 public final class Failover {
     /** Between two messages, and between two tries of the address list. */
     private static final long PAUSE_MS = 5;
     private static final byte[] BODY = new byte[1024];
 
-    private Failover() {
+    private final ConnectionFactory factory = new ConnectionFactory();
+    private final String queue;
+    private final List<Address> nodes;
+    /** Null while there is no connection. */
+    private Channel channel;
+    private int lost;
+    private volatile long confirmedNs = System.nanoTime();
+    private long longestNs;
+
+    private Failover(String queue, List<Address> nodes) {
+        this.queue = queue;
+        this.nodes = nodes;
+        // The library's own recovery waits for seconds.
+        factory.setAutomaticRecoveryEnabled(false);
     }
 
     public static void main(String[] args) throws IOException, InterruptedException, TimeoutException {
-        String queue = args[0];
-        List<Address> nodes = List.of(Address.parseAddresses(args[1]));
-        ConnectionFactory factory = new ConnectionFactory();
-        // The library's own recovery waits for seconds.
-        factory.setAutomaticRecoveryEnabled(false);
+        Failover client = new Failover(args[0], List.of(Address.parseAddresses(args[1])));
         BufferedReader orders = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        try (Connection connection = factory.newConnection(nodes)) {
-            connection.createChannel().queueDeclare(queue, true, false, false, Map.of("x-queue-type", "quorum"));
-        }
+        client.connect(client.nodes);
+        client.channel.queueDeclare(client.queue, true, false, false, Map.of("x-queue-type", "quorum"));
+        client.disconnect();
         System.out.println("declared");
-        for (String leader = orders.readLine(); leader != null; leader = orders.readLine()) {
-            Channel channel = factory.newConnection(Address.parseAddresses(leader)).createChannel();
-            publishUntilConfirmed(channel, queue);
-            System.out.println("confirmed");
-            try {
-                while (true) {
-                    publish(channel, queue);
-                    Thread.sleep(PAUSE_MS);
-                }
-            } catch (IOException | ShutdownSignalException lost) {
-                resume(factory, nodes, queue);
-            }
+        for (String node = orders.readLine(); node != null; node = orders.readLine()) {
+            client.connect(List.of(Address.parseAddresses(node)));
+            client.answerNext(orders);
+            client.answerNext(orders);
+            client.disconnect();
         }
     }
 
-    private static void resume(ConnectionFactory factory, List<Address> nodes, String queue)
-            throws InterruptedException {
-        while (true) {
-            try {
-                Connection connection = factory.newConnection(nodes);
-                publishUntilConfirmed(connection.createChannel(), queue);
-                System.out.println("resumed");
-                connection.abort();
-                return;
-            } catch (IOException | TimeoutException | ShutdownSignalException refused) {
-                Thread.sleep(PAUSE_MS);
-            }
+    private void answerNext(BufferedReader orders) throws IOException, InterruptedException {
+        while (!orders.ready()) {
+            publish();
+        }
+        orders.readLine();
+        long askedNs = System.nanoTime();
+        while (confirmedNs - askedNs < 0) {
+            publish();
+        }
+        synchronized (this) {
+            System.out.println("waited " + longestNs / 1000 + " " + lost);
+            longestNs = 0;
+            lost = 0;
         }
     }
 
-    /** Does not wait for each message: one that went to the dead leader may be answered late. */
-    private static void publishUntilConfirmed(Channel channel, String queue) throws IOException, InterruptedException {
-        CountDownLatch confirmed = new CountDownLatch(1);
-        channel.addConfirmListener((tag, multiple) -> confirmed.countDown(), (tag, multiple) -> { });
+    /** Does not wait for the confirm: a message that went to the dead leader may be answered late. */
+    private void publish() throws InterruptedException {
+        try {
+            if (channel == null) {
+                connect(nodes);
+            }
+            channel.basicPublish("", queue, MessageProperties.PERSISTENT_BASIC, BODY);
+        } catch (IOException | TimeoutException | ShutdownSignalException failure) {
+            if (channel != null) {
+                lost++;
+                disconnect();
+            }
+        }
+        Thread.sleep(PAUSE_MS);
+    }
+
+    private void connect(List<Address> addresses) throws IOException, TimeoutException {
+        channel = factory.newConnection(addresses).createChannel();
+        channel.addConfirmListener((tag, multiple) -> confirmed(), (tag, multiple) -> { });
         channel.confirmSelect();
-        do {
-            publish(channel, queue);
-        } while (!confirmed.await(PAUSE_MS, TimeUnit.MILLISECONDS));
     }
 
-    private static void publish(Channel channel, String queue) throws IOException {
-        channel.basicPublish("", queue, MessageProperties.PERSISTENT_BASIC, BODY);
+    private void disconnect() {
+        channel.getConnection().abort();
+        channel = null;
+    }
+
+    private synchronized void confirmed() {
+        long now = System.nanoTime();
+        longestNs = Math.max(longestNs, now - confirmedNs);
+        confirmedNs = now;
     }
 }

@@ -15,7 +15,7 @@ const FLAGS: [(BenchSubject, &str); 12] = [
     (BenchSubject::Scale, "--rounds 3 --seconds 3 --warmup 2"),
     (BenchSubject::Traces, "--rounds 7 --seconds 3 --warmup 1"),
     (BenchSubject::Memory, "--rounds 1"),
-    (BenchSubject::Failover, "--rounds 7"),
+    (BenchSubject::Failover, "--rounds 6"),
     (BenchSubject::Latency, "--starts 1 --rounds 1 --seconds 20"),
 ];
 

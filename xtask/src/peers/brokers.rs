@@ -510,8 +510,8 @@ impl Drop for RunningBroker {
     }
 }
 
-/// Sends SIGKILL to these processes and their descendants, and waits for them. Returns when it was sent.
-fn kill(children: &mut [Child], dir: &Path) -> Instant {
+/// Sends SIGKILL to these processes and their descendants, and waits for them.
+fn kill(children: &mut [Child], dir: &Path) {
     let processes = ProcessTree::new(children.iter().map(Child::id).collect(), dir).processes();
     if !processes.is_empty() {
         let _ = Command::new("kill")
@@ -520,11 +520,9 @@ fn kill(children: &mut [Child], dir: &Path) -> Instant {
             .stderr(Stdio::null())
             .status();
     }
-    let sent = Instant::now();
     for child in children {
         let _ = child.wait();
     }
-    sent
 }
 
 /// The given binary, or a new release build.

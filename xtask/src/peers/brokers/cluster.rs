@@ -8,6 +8,7 @@ use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::{BrokerPorts, ComparedBroker, READY_SECONDS_MAX, RunningBroker, kill};
@@ -136,12 +137,10 @@ impl RunningCluster {
         counter.ok_or_else(|| format!("the status has no counter {name}: {status}"))
     }
 
-    /// Makes the leader of Troika hand over to the next node, and returns when the command was started.
-    pub fn hand_over(&self, leader: usize) -> Result<Instant, String> {
+    /// Makes the leader of Troika hand over to the next node.
+    pub fn hand_over(&self, leader: usize) -> Result<(), String> {
         let next = self.nodes[(leader + 1) % NODES].ports.troika_name();
-        let started = Instant::now();
-        output(&mut self.cluster_command(leader, &["lead", &next]))?;
-        Ok(started)
+        output(&mut self.cluster_command(leader, &["lead", &next])).map(drop)
     }
 
     fn cluster_command(&self, number: usize, words: &[&str]) -> Command {
@@ -151,10 +150,17 @@ impl RunningCluster {
         command
     }
 
-    /// Sends SIGKILL to a node, and returns when it was sent. RabbitMQ's port mapper keeps running.
-    pub fn kill_node(&mut self, number: usize) -> Instant {
+    /// Sends SIGKILL to a node. RabbitMQ's port mapper keeps running.
+    pub fn kill_node(&mut self, number: usize) {
         let node = &mut self.nodes[number];
-        kill(node.children.pop().as_mut_slice(), &node.dir)
+        kill(node.children.pop().as_mut_slice(), &node.dir);
+    }
+
+    /// Sends SIGSTOP to a node of Troika.
+    pub fn suspend_node(&self, number: usize) -> Result<(), String> {
+        let child = self.nodes[number].children.last();
+        let pid = Pid::from_child(child.ok_or("the node does not run")?);
+        kill_process(pid, Signal::STOP).map_err(|error| format!("SIGSTOP: {error}"))
     }
 
     /// The node that will lead a new queue if a client declares it there. RabbitMQ chooses the client's node.
