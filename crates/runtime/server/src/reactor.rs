@@ -379,20 +379,29 @@ impl Reactor {
     }
 
     fn poll(&mut self, timeout: Option<Duration>) -> Result<(), ServerError> {
+        self.poll_for(|_| timeout).map(drop)
+    }
+
+    /// Returns the timeout. It is chosen after the batches are posted, because they give work to the inline worker,
+    /// which cannot wake this thread.
+    fn poll_for(
+        &mut self,
+        timeout: impl FnOnce(&mut Reactor) -> Option<Duration>,
+    ) -> Result<Option<Duration>, ServerError> {
         self.event_loop.connections.post_batches();
+        let timeout = timeout(self);
         match self.poll.poll(&mut self.events, timeout) {
-            Ok(()) => Ok(()),
+            Ok(()) => Ok(timeout),
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {
                 self.events.clear();
-                Ok(())
+                Ok(timeout)
             }
             Err(e) => Err(ServerError::Poll(e)),
         }
     }
 
     fn turn(&mut self) -> Result<(), ServerError> {
-        let timeout = self.timeout();
-        self.poll(timeout)?;
+        let timeout = self.poll_for(Reactor::timeout)?;
         let start = Instant::now();
         self.update_now(timeout);
         self.hang_ups = 0;
