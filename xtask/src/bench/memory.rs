@@ -22,7 +22,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let rounds = rounds.collect::<Result<Vec<_>, _>>()?;
     let mut text = format!(
         "{}. A size is the resident memory of the whole process, 3 s after the load.\n\n\
-         | | measured |\n|---|---:|\n",
+         | situation | measured |\n|---|---:|\n",
         report::method(plan)
     );
     for (at, MemoryFigure { what, unit, .. }) in rounds[0].iter().enumerate() {

@@ -100,11 +100,11 @@ fn print_figure(what: &str, value: f64, unit: &str) {
     }
 }
 
-/// `1 M`, `20 k`.
+/// `1 million`, `20,000`.
 fn number(value: u64) -> String {
     match value {
-        1_000_000.. => format!("{} M", value / 1_000_000),
-        1_000.. => format!("{} k", value / 1_000),
+        1_000_000.. => format!("{} million", value / 1_000_000),
+        1_000.. => format!("{},000", value / 1_000),
         _ => value.to_string(),
     }
 }
@@ -112,7 +112,7 @@ fn number(value: u64) -> String {
 #[test]
 fn idle() {
     let server = MemoryTestServer::start();
-    check_resident("idle", &server, 20 * MB);
+    check_resident("an idle server", &server, 20 * MB);
 }
 
 #[test]
