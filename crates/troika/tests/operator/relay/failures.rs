@@ -79,9 +79,10 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
         stranded.call(exclusive("mine"), DECLARED);
         nodes.processes[follower].signal(Signal::STOP);
         nodes.until("the leader drops the client", || {
-            nodes
-                .log(leader)
-                .contains("the node that relays it is silent")
+            // The follower's link and its trunk have the same time limit, and either can end first.
+            let log = nodes.log(leader);
+            log.contains("the node that relays it is silent")
+                || log.contains("the node that serves it has failed")
                 || !nodes.passes(leader, "leader")
         });
         nodes.processes[follower].signal(Signal::CONT);
