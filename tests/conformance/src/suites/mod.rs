@@ -105,6 +105,15 @@ const GO_AMQP: &str = "github.com/Azure/go-amqp";
 const RABBITMQ_AMQP10: &str = "github.com/rabbitmq/rabbitmq-amqp-go-client";
 const RABBITMQ_STREAM: &str = "github.com/rabbitmq/rabbitmq-stream-go-client";
 
+/// Specs of the stream client that fail by chance, whatever the broker does. Only these get further attempts.
+const CHANCY_SPECS: [&str; 3] = [
+    // They race with a goroutine of the client, which stores the next offset, or still holds messages.
+    "offset should not be overwritten by autocommit on consumer close",
+    "Close Publishers before send is competed",
+    // It waits 20 s for a client that sleeps twice for 3 to 11 s.
+    "Delete the stream should close the producer",
+];
+
 pub struct PackageSuite {
     pub package: &'static str,
     version: &'static str,
@@ -143,8 +152,8 @@ pub const ALL: &[PackageSuite] = &[
             // These dial hosts that do not exist.
             "-ginkgo.skip=Connection No Endpoint|some not reachable end-points",
         ],
-        // Go counts the specs of each package as one more.
-        tests: 249,
+        // Go counts the specs of each package as one more, in both passes.
+        tests: 252,
     },
     PackageSuite {
         package: "github.com/rabbitmq/amqp091-go",
@@ -310,8 +319,25 @@ impl PackageSuite {
         words.filter(|word| word.starts_with("./"))
     }
 
+    /// The further arguments of each pass through the programs. Together, the passes run each test once.
+    fn passes(&self) -> Vec<Vec<String>> {
+        if self.package != RABBITMQ_STREAM {
+            return vec![vec![]];
+        }
+        let chancy = CHANCY_SPECS.join("|");
+        let attempts = "-ginkgo.flake-attempts=3".into();
+        vec![
+            vec![format!("-ginkgo.skip={chancy}")],
+            vec![format!("-ginkgo.focus={chancy}"), attempts],
+        ]
+    }
+
     /// The commands that run the tests. Each prints a line for each test.
-    fn commands(&self, installed: &InstalledSuite) -> Result<Vec<Command>, String> {
+    fn commands(
+        &self,
+        installed: &InstalledSuite,
+        pass: &[String],
+    ) -> Result<Vec<Command>, String> {
         let mut commands: Vec<Command> = installed.programs.iter().map(Command::new).collect();
         if self.registry == Registry::Python {
             commands.push(toolchain::python(
@@ -340,7 +366,7 @@ impl PackageSuite {
             };
             // Go runs tests in the directory of their package.
             let dir = installed.source.join(packages.next().unwrap_or_default());
-            command.args(self.selection).current_dir(dir);
+            command.args(self.selection).args(pass).current_dir(dir);
         }
         Ok(commands)
     }
@@ -358,7 +384,11 @@ impl PackageSuite {
         for program in &mut installed.programs {
             *program = MemoryDir::program(memory, program);
         }
-        for mut command in self.commands(&installed)? {
+        let mut commands = Vec::new();
+        for pass in self.passes() {
+            commands.extend(self.commands(&installed, &pass)?);
+        }
+        for mut command in commands {
             authorities.set(&mut command);
             let mut running = RunningProgram::start(network.at_server(command), ends_a_test)?;
             if !running.finish() {
