@@ -5,6 +5,8 @@ import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
 import org.apache.rocketmq.client.impl.MQClientManager;
 import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
@@ -26,6 +28,15 @@ final class RocketmqTimeouts {
     void apply(Object registered) throws ReflectiveOperationException;
   }
 
+  private static final class PatientLock extends ReentrantLock {
+    private static final long serialVersionUID = 1;
+
+    @Override
+    public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
+      return super.tryLock(Math.max(unit.toMillis(time), REQUEST_MS), TimeUnit.MILLISECONDS);
+    }
+  }
+
   private RocketmqTimeouts() {}
 
   static void install() throws ReflectiveOperationException {
@@ -39,6 +50,8 @@ final class RocketmqTimeouts {
     instance.getMQAdminImpl().setTimeoutMillis(REQUEST_MS);
     Object api = instance.getMQClientAPIImpl();
     field(api, "remotingClient").set(api, patient(instance.getMQClientAPIImpl().getRemotingClient()));
+    // A client that waits in vain for this lock reports that the topic has no route.
+    field(instance, "lockNamesrv").set(instance, new PatientLock());
     // A send has one time-out for all its requests.
     onRegistration(instance, "producerTable", inner -> {
       DefaultMQProducer producer = (DefaultMQProducer) field(inner, "defaultMQProducer").get(inner);
