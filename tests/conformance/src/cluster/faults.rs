@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::ClusterTrial;
-use super::machine::{ELECTION_TIMEOUT, ServerProgram};
+use super::machine::{ELECTION_TIMEOUT, MachineRole, ServerProgram};
 use super::nodes::{CLIENTS, PROXY, expect};
 use super::status::SeenCluster;
 use crate::stall::{STALL_LIMIT, StallClock};
@@ -271,6 +271,17 @@ impl FaultScene<'_> {
         Ok(())
     }
 
+    /// Whether the leader fails after it has confirmed with only the witness. The others must then wait for it.
+    fn takes_only_copy(&self, struck: &[(NodeFault, usize)]) -> bool {
+        let [(HalfCut, first), (_, second)] = *struck else {
+            return false;
+        };
+        let Some((witness, MachineRole::Witness)) = self.trial.cluster.special_member() else {
+            return false;
+        };
+        first == self.leader && second == first && self.others(first)[0] != witness
+    }
+
     fn endure(
         &mut self,
         struck: &[(NodeFault, usize)],
@@ -280,8 +291,9 @@ impl FaultScene<'_> {
         let grave = || struck.iter().filter(|(fault, _)| !fault.is_mild());
         let failed: BTreeSet<usize> = grave().map(|(_, node)| *node).collect();
         let has_power = grave().all(|(fault, _)| *fault != PowerFailure);
+        let can_serve = has_power && failed.len() < 2 && !self.takes_only_copy(struck);
         let (time, length) = match length {
-            FaultLength::Whole if has_power && failed.len() < 2 => {
+            FaultLength::Whole if can_serve => {
                 let time = self.trial.wait_for_clients()?;
                 if struck.iter().any(|(fault, _)| fault.moves_clock()) {
                     self.trial.check_kept()?;

@@ -4,7 +4,8 @@ use std::fs;
 use std::process::Command;
 use std::time::Instant;
 
-use super::machine::{MachineRole, NodeMachine, SECRET, ServerProgram};
+use super::faults::{FaultRound, FaultTarget, NodeFault};
+use super::machine::{ELECTION_TIMEOUT, MachineRole, NodeMachine, SECRET, ServerProgram};
 use super::nodes::{AMQP_PORT, TestCluster, expect};
 use super::status::SeenCluster;
 use super::{ClusterCase, ClusterTrial, at_path, shown_times};
@@ -65,6 +66,17 @@ fn with_witness(trial: &mut ClusterTrial) -> Result<String, String> {
         wait_for_two_copies(trial)?;
     }
 
+    // The leader loses its link to the other node, confirms with the witness, and dies.
+    let faults = [
+        (NodeFault::HalfCut, FaultTarget::Leader),
+        (NodeFault::Kill, FaultTarget::Same),
+    ];
+    let mut round = FaultRound::new(&faults);
+    round.gap = 3 * ELECTION_TIMEOUT;
+    round.run(trial)?;
+    wait_for_two_copies(trial)?;
+
+    trial.cluster.make_leader(0)?;
     trial.cluster.kill(1);
     trial.keep_more()?;
     trial.wait_for_clients()?;
