@@ -7,6 +7,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use amqp::client::{AmqpClient, AmqpClientOptions, PLAIN, publish};
 use amqp::{AmqpEvent, ChannelNumber, Method, TableRef, encode};
@@ -14,8 +15,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use openwire::client::{OpenwireClient, OpenwireSender};
 use openwire::{
-    ConsumerInfo, Destination, DestinationInfo, Message, MessageId, MessageKind, OpenwireCommand,
-    ProducerInfo, WireFormatOptions,
+    ConnectionError, ConsumerInfo, Destination, DestinationInfo, ExceptionClass, ExceptionResponse,
+    Message, MessageId, MessageKind, OpenwireCommand, ProducerInfo, Throwable, WireFormatOptions,
 };
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, ResponseCode, Version};
@@ -110,30 +111,40 @@ fn openwire(
     user: &str,
     requests: impl Fn(&OpenwireSender) -> Vec<OpenwireCommand<'static>>,
 ) -> bool {
-    openwire_with(at, [user, password(user)], requests)
+    let outcome = openwire_with(at, [user, password(user)], requests);
+    let security = ExceptionClass::Security.java_name();
+    if let Err(refusal) = &outcome {
+        assert_eq!(refusal.class, Some(security.into()), "{user}: {refusal:?}");
+    }
+    outcome.is_ok()
 }
 
-/// Logs in and sends these requests. Whether all of them were permitted.
+/// Logs in and sends these requests. Returns the first refusal.
 pub fn openwire_with(
     at: SocketAddr,
     [user, password]: [&str; 2],
     requests: impl Fn(&OpenwireSender) -> Vec<OpenwireCommand<'static>>,
-) -> bool {
+) -> Result<(), Throwable> {
+    // A process that another test starts has a copy of each socket for a moment. So an earlier connection can still
+    // be open, and the server would refuse its id to another user.
+    static CONNECTIONS: AtomicU32 = AtomicU32::new(0);
+    let id = format!("ID:access-{}", CONNECTIONS.fetch_add(1, Ordering::Relaxed));
     let options = WireFormatOptions {
         tight_encoding_enabled: false,
         cache_enabled: false,
         ..WireFormatOptions::broker("5.18.3", "access", 104_857_600)
     };
     let (mut stream, mut out) = (dial(at), Vec::new());
-    let mut client = OpenwireClient::connect("ID:access-1", options, &mut out);
+    let mut client = OpenwireClient::connect(id.as_str(), options, &mut out);
     let (mut last, mut outcome, mut buffer) = (None, None, vec![0; 64 << 10]);
-    while outcome.is_none() {
+    loop {
+        if let Some(outcome) = outcome {
+            return outcome;
+        }
         stream.write_all(&out).unwrap();
         out.clear();
-        let count = stream.read(&mut buffer).unwrap_or(0);
-        if count == 0 {
-            return false;
-        }
+        let count = stream.read(&mut buffer).unwrap();
+        assert!(count > 0, "{user}: closed without an answer");
         let read = client.receive(&buffer[..count], &mut out, |command, sender, out| {
             match command {
                 OpenwireCommand::WireFormatInfo(_) => {
@@ -144,10 +155,11 @@ pub fn openwire_with(
                     last = Some(id);
                 }
                 OpenwireCommand::Response(response) if Some(response.correlation_id) == last => {
-                    outcome = outcome.or(Some(true));
+                    outcome.get_or_insert(Ok(()));
                 }
-                OpenwireCommand::ExceptionResponse(_) | OpenwireCommand::ConnectionError(_) => {
-                    outcome = Some(false);
+                OpenwireCommand::ExceptionResponse(ExceptionResponse { exception, .. })
+                | OpenwireCommand::ConnectionError(ConnectionError { exception, .. }) => {
+                    outcome.get_or_insert(Err(*exception.unwrap()));
                 }
                 _ => {}
             }
@@ -155,7 +167,6 @@ pub fn openwire_with(
         });
         read.unwrap();
     }
-    outcome == Some(true)
 }
 
 fn send_jms(sender: &OpenwireSender) -> Vec<OpenwireCommand<'static>> {

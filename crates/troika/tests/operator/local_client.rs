@@ -66,6 +66,7 @@ fn the_login_of_a_local_client_is_refused_from_the_network() {
     for (password, is_admitted) in [("sesame", true), ("", false)] {
         let login = ["ann", password];
         assert_eq!(amqp_with(amqp, login, &request), is_admitted);
-        assert_eq!(openwire_with(openwire, login, |_| Vec::new()), is_admitted);
+        let outcome = openwire_with(openwire, login, |_| Vec::new());
+        assert_eq!(outcome.is_ok(), is_admitted, "{outcome:?}");
     }
 }

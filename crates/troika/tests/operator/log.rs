@@ -135,14 +135,15 @@ fn refused_requests_are_logged_in_all_protocols() {
     assert_refusal(&server, "AMQP 1.0", "amqp:not-found: no queue 'missing'");
 
     let at = listens(&ready, "openwire");
-    assert!(!openwire_with(at, ["admin"; 2], |sender| {
+    let outcome = openwire_with(at, ["admin"; 2], |sender| {
         vec![OpenwireCommand::ConsumerInfo(ConsumerInfo {
             consumer_id: Some(sender.consumer_id(1)),
             destination: Some(Destination::queue("q")),
             selector: Some("colour = = 1".into()),
             ..ConsumerInfo::default()
         })]
-    }));
+    });
+    assert!(outcome.is_err());
     assert_refusal(&server, "OpenWire", "colour = = 1");
 
     let mut device = MqttDevice::connect(dir.path(), "device");
