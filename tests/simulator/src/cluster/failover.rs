@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use broker::command_batch::CommandBatch;
 use cluster::MemberKind;
-use engine::EngineRole;
+use engine::{BrokerEngine, EngineRole};
 use gateway::event_loop::Engine as _;
-use store::CrashLoss;
+use store::{CrashLoss, LogIndex};
 use testbed::harness_connections::HarnessConnections;
 
 use super::super::failure::{SimResult, ensure};
@@ -69,19 +69,37 @@ impl SimCluster {
             && self.machines.iter().all(|it| view(it) == leader)
     }
 
+    fn engines_with_data(&self) -> impl Iterator<Item = &BrokerEngine> {
+        let engines = self.machines.iter().filter_map(SimMachine::engine);
+        engines.filter(|it| !it.is_witness())
+    }
+
+    fn has_agreed(&self) -> bool {
+        let engines = || self.engines_with_data();
+        let written = engines().map(|it| it.log_progress().written).max();
+        self.is_steady() && engines().all(|it| Some(it.node().applied()) == written)
+    }
+
+    /// The newest digest that every member with data has taken.
+    fn common_digest(&self) -> Option<LogIndex> {
+        let newest = |it: &BrokerEngine| Some(it.replica()?.digests().last()?.0);
+        self.engines_with_data().map(newest).min().flatten()
+    }
+
     /// Runs until the cluster is steady and all have applied the whole log, and compares their states.
     pub(super) fn await_agreement(&mut self) -> SimResult {
-        self.run_until("an agreement", |cluster| {
-            let engines = || {
-                cluster
-                    .machines
-                    .iter()
-                    .filter_map(SimMachine::engine)
-                    .filter(|it| !it.is_witness())
-            };
-            let written = engines().map(|it| it.log_progress().written).max();
-            cluster.is_steady() && engines().all(|it| Some(it.node().applied()) == written)
-        })?;
+        let end = self.time + WAIT_MAX;
+        self.has_clients = false;
+        // A round of digests without pauses keeps the log growing, so each of its digests extends the wait.
+        while !self.has_agreed() {
+            ensure(self.time < end, || {
+                format!("the digests never end: {}", self.describe())
+            })?;
+            let digest = self.common_digest();
+            self.run_until("an agreement", |it| {
+                it.has_agreed() || it.is_steady() && it.common_digest() > digest
+            })?;
+        }
         for (at, machine) in self.machines.iter().enumerate() {
             self.checks.compare(at, machine.engine().expect("steady"))?;
         }
