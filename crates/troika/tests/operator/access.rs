@@ -159,7 +159,9 @@ pub fn openwire_with(
                 }
                 OpenwireCommand::ExceptionResponse(ExceptionResponse { exception, .. })
                 | OpenwireCommand::ConnectionError(ConnectionError { exception, .. }) => {
-                    outcome.get_or_insert(Err(*exception.unwrap()));
+                    if !matches!(outcome, Some(Err(_))) {
+                        outcome = Some(Err(*exception.unwrap()));
+                    }
                 }
                 _ => {}
             }
