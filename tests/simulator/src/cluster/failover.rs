@@ -97,7 +97,7 @@ impl SimCluster {
             })?;
             let digest = self.common_digest();
             self.run_until("an agreement", |it| {
-                it.has_agreed() || it.is_steady() && it.common_digest() > digest
+                it.has_agreed() || it.time >= end || it.is_steady() && it.common_digest() > digest
             })?;
         }
         for (at, machine) in self.machines.iter().enumerate() {
