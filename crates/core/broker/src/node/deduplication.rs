@@ -222,7 +222,8 @@ impl Node {
             let keys = found.within(shard);
             self.shards[shard].expect_keys(&keys);
             let entries = self.shards[shard].keys_and_shared_messages();
-            self.stored_memory.survey.note_entries(shard, entries);
+            let survey = &mut self.stored_memory.survey;
+            survey.note_entries(shard, entries, self.visible.memory());
             let destinations = std::mem::replace(&mut head.destinations, Destinations::none());
             head.destinations = destinations.with_keys(keys);
         }

@@ -576,7 +576,8 @@ impl Node {
         let shard = &mut self.shards[source];
         let units = shard.apply(pending, effects);
         let survey = &mut self.stored_memory.survey;
-        survey.note_entries(source, shard.keys_and_shared_messages());
+        let entries = shard.keys_and_shared_messages();
+        survey.note_entries(source, entries, self.visible.memory());
         self.visible.work().charge(units);
         if !self.shards[source].forgotten.is_empty() {
             self.count_forgotten(source);

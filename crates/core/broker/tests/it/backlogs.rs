@@ -135,6 +135,20 @@ fn keys_that_wait_for_the_disk_block_their_publisher() {
 }
 
 #[test]
+fn keys_stop_in_time_if_the_free_memory_has_just_shrunk() {
+    let mut test = TestNode::new();
+    test.node.topology().memory().set_exact_limit(64 * LIMIT);
+    let _users = log_in(&test);
+    let full = [keyed(&mut test, KeyRetention::WhileQueued)];
+    // This message starts a pass of the survey, which sees plenty.
+    test.tick(2_000);
+    test.tick(2_000);
+    send(&mut test, ANN, &full, 1);
+    test.node.topology().memory().set_exact_limit(LIMIT);
+    send_until_blocked(&mut test, ANN, &full);
+}
+
+#[test]
 fn reconnecting_does_not_help() {
     let mut test = limited();
     let _users = log_in(&test);

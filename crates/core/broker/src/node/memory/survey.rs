@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::{Node, OBJECTS_PER_STEP};
 use crate::id::{BindingId, ConsumerGroupId, Millis, NamespaceId, PartitionId, ShardId};
-use crate::memory::{MemoryCharge, MemoryKind};
+use crate::memory::{MemoryAccount, MemoryCharge, MemoryKind};
 use crate::shard_state::KEY_BYTES;
 use crate::topology::StoredObject;
 
@@ -42,8 +42,8 @@ pub(in crate::node) struct MemorySurvey {
     found_bytes: BTreeMap<StoredObject, FoundBytes>,
     /// The messages of all volatile queues in the last pass, and as far as this one has seen them.
     volatile_messages: (u64, u64),
-    /// For the log shard and the volatile shard: with more keys and shared messages, the survey makes no pause.
-    urgent_above: [usize; 2],
+    /// The keys and shared messages of the log shard and the volatile shard, at the end of the last pass.
+    surveyed_entries: [usize; 2],
     /// Timers, and the offsets and sequences of earlier leads.
     without_user: Option<MemoryCharge>,
     /// The part of `without_user` for offsets and sequences.
@@ -71,9 +71,14 @@ impl MemorySurvey {
 
     /// Must follow each applied entry, and each decided key. `entries` are the keys and shared messages of its shard.
     #[inline]
-    pub fn note_entries(&mut self, shard: ShardId, entries: usize) {
+    pub fn note_entries(&mut self, shard: ShardId, entries: usize, account: &MemoryAccount) {
         self.has_changes = true;
-        if entries > self.urgent_above[usize::from(shard != ShardId::LOG)] {
+        let surveyed = self.surveyed_entries[usize::from(shard != ShardId::LOG)];
+        let added = entries.saturating_sub(surveyed) as u64;
+        // The free memory can have shrunk since the last pass.
+        if added > URGENT_ENTRIES_MIN
+            && added * KEY_BYTES > account.free_bytes(MemoryKind::Stored) / URGENT_DIVISOR
+        {
             self.next_step = Millis(0);
         }
     }
@@ -254,12 +259,8 @@ impl Node {
         survey.found_bytes.clear();
         survey.volatile_messages = (survey.volatile_messages.1, 0);
         survey.next_step = now.plus(PASS_PAUSE_MS);
-        let free = nobody.account().free_bytes(MemoryKind::Stored);
-        let more = (free / URGENT_DIVISOR / KEY_BYTES).max(URGENT_ENTRIES_MIN);
-        survey.urgent_above = [ShardId::LOG, ShardId::VOLATILE].map(|id| {
-            let above = self.shards[id].keys_and_shared_messages() as u64 + more;
-            usize::try_from(above).unwrap_or(usize::MAX)
-        });
+        survey.surveyed_entries =
+            [ShardId::LOG, ShardId::VOLATILE].map(|id| self.shards[id].keys_and_shared_messages());
         self.shards[ShardId::VOLATILE].shrink_shared_messages();
         self.judge_backlogs(&nobody, timer_bytes);
         if self.forget_blocking_keys(now) {
