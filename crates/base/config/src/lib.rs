@@ -450,6 +450,7 @@ impl ServerConfig {
             has_stream_plugin: false,
             has_links: table.contains_key("cluster") || (node.is_some() && !is_standby),
         };
+        warnings.extend(tls::warnings(&table));
         let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, around)?;
         let mut trust_sources = TrustSources::of(&table);
         trust_sources.has_rabbitmq = node.is_some()

@@ -2,6 +2,7 @@ mod mqtt;
 mod reference;
 mod rocketmq;
 mod stream;
+mod tls;
 
 use super::keys::{KEYS, all_keys};
 use super::*;

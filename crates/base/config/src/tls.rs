@@ -5,6 +5,7 @@ mod suites;
 use std::path::PathBuf;
 
 use settings::{CertLoginFrom, CertLoginSanType, Kind, StorePassword, list, section};
+use toml::{Table, Value};
 
 use super::listeners::PerListener;
 use super::{ConfigError, ListenerName, ListenersConfig, TlsMode};
@@ -38,8 +39,8 @@ section! {
         ciphers: Vec<TlsCipher>, unset("all, and the client chooses");
         /// Clients can resume a TLS session.
         session_resumption: Option<bool>, unset("`true`");
-        /// A table `[tls.listeners.NAME]` replaces `[tls]` for one listener. It inherits only a missing certificate and
-        /// the keys `cert_login_*`.
+        /// A table `[tls.listeners.NAME]` replaces `[tls]` for one listener. It inherits only a missing certificate,
+        /// the keys `cert_login_*`, and `client_revocations` if it names the same `client_ca`.
         #[serde(skip_serializing_if = "PerListener::is_empty")]
         listeners: PerListener<TlsConfig>, file_only, entries(TlsConfig::keys);
         /// At these listeners, a client's certificate can replace its password.
@@ -55,8 +56,24 @@ section! {
     }
 }
 
+/// One for each table of a listener that drops the demand for a certificate without saying so. `table` must not have
+/// the keys of foreign files yet, whose sections are independent, as in their brokers.
+pub(super) fn warnings(table: &Table) -> Vec<String> {
+    const KEY: &str = "require_client_certificate";
+    let demands = |tls: &&Value| tls.get(KEY).and_then(Value::as_bool) == Some(true);
+    let tls = table.get("tls").filter(demands);
+    let listeners = tls.and_then(|tls| tls.get("listeners")?.as_table());
+    let silent = (listeners.into_iter().flatten()).filter(|(_, own)| own.get(KEY).is_none());
+    Vec::from_iter(silent.map(|(name, _)| {
+        format!(
+            "clients need no certificate at {name}, because [tls.listeners.{name}] replaces [tls]; \
+             set {KEY} there, to true or false"
+        )
+    }))
+}
+
 impl TlsConfig {
-    /// The sections of single listeners. One without a certificate has that of this section. Nothing else is inherited.
+    /// The sections of single listeners, with what they inherit from this one.
     pub fn of_listeners(&self) -> impl Iterator<Item = (ListenerName, TlsConfig)> {
         self.listeners.iter().map(|(name, own)| {
             let mut own = own.clone();
@@ -65,6 +82,9 @@ impl TlsConfig {
                 own.key = self.key.clone();
                 own.key_store_password = self.key_store_password.clone();
                 own.key_password = self.key_password.clone();
+            }
+            if own.client_ca == self.client_ca && own.client_revocations.is_none() {
+                own.client_revocations = self.client_revocations.clone();
             }
             (name, own)
         })
