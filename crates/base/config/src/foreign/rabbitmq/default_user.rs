@@ -106,7 +106,7 @@ pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> Co
     // RabbitMQ's image lets `guest` in from other machines.
     let is_restricted = !(is_chosen || (is_image && written == (Some(GUEST), Some(GUEST))));
     let is_released = value("loopback_users") == Some("none")
-        || value("loopback_users.guest").map(is_on) == Some(Ok(false));
+        || value("loopback_users.guest").is_some_and(|it| is_on(it) != Ok(true));
     let restricted = |remedy: &str| {
         KeyOutcome::Changed(format!(
             "user {name:.REPEATED_BYTES_MAX$} has the default password, and logs in from this machine only; {remedy}"

@@ -99,6 +99,22 @@ fn no_safeguard_is_without_effect() {
 }
 
 #[test]
+fn a_word_that_is_no_switch_releases_a_loopback_user_with_a_warning() {
+    let translation = translate(
+        "default_user = guest\nloopback_users.guest = none\nloopback_users.app = app\nloopback_users.ops = true",
+    );
+    translation.check().unwrap();
+    let changed =
+        (translation.keys.iter()).filter(|it| matches!(it.outcome, KeyOutcome::Changed(_)));
+    let changed = Vec::from_iter(changed.map(|it| &*it.key));
+    assert_eq!(changed, ["loopback_users.guest", "loopback_users.app"]);
+    let mut access = imported(&translation).access;
+    access.remote_users.sort();
+    assert_eq!(access.remote_users, ["app", "guest"]);
+    assert_eq!(access.loopback_users, ["ops"]);
+}
+
+#[test]
 fn shovels_of_amqp_1_0_have_their_own_authorities_and_certificate() {
     let translation = translate(
         "amqp_client.ssl_options.cacertfile = usual.pem\namqp10_client.ssl_options.cacertfile = ca.pem\n\

@@ -15,8 +15,15 @@ impl ConfTranslator<'_> {
         match user {
             None if line.value == "none" => self.add("access.remote_users", GUEST, line),
             None => Err("write loopback_users.NAME = true, or none".into()),
-            Some(user) if is_on(&line.value)? => self.add("access.loopback_users", user, line),
-            Some(user) => self.add("access.remote_users", user, line),
+            Some(user) => match is_on(&line.value) {
+                Ok(true) => self.add("access.loopback_users", user, line),
+                Ok(false) => self.add("access.remote_users", user, line),
+                Err(_) => self.add("access.remote_users", user, line).map(|_| {
+                    KeyOutcome::Changed(
+                        "as in RabbitMQ, it counts as false, so the user can log in from other machines".into(),
+                    )
+                }),
+            },
         }
     }
 
