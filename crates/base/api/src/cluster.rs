@@ -20,7 +20,7 @@ pub const BLOCKED_ALARM: &str =
 
 /// The state of [`ClusterStatus::lacks_storing_majority`].
 pub const CONFIRMS_NOTHING: &str =
-    "nothing is confirmed until a majority of the voters stores entries again";
+    "nothing is confirmed, and consumers wait, until a majority of the voters stores entries again";
 
 /// Every node tells its status. The leader executes the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
