@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | unread input, and [`BufferedBytes::unfinished`] | after each read | the socket waits in line |
 //! | [`BufferedBytes::kept`] | after each read | [refused](crate::frontend::Context::admit_memory) |
-//! | the state, which takes a walk | after input of a sixteenth of its size | refused, or else closed |
+//! | the state, which takes a walk | after input of a sixteenth of its size, or less | refused, or else closed |
 //! | output | in each sweep | [rationed](crate::output_budget) |
 //! | what an I/O thread has read ahead | in each sweep | the socket waits in line |
 //!
@@ -17,6 +17,8 @@
 //!
 //! A connection is charged from its login on. Before that, fixed limits apply.
 
+#[cfg(test)]
+mod tests;
 mod upload_line;
 mod upload_turns;
 
@@ -192,8 +194,13 @@ impl ClientMemory {
         let (state_before, unfinished_before) = (client.state_bytes, client.unfinished_bytes);
         client.unread_bytes = unread;
         client.unmeasured_bytes += consumed + client.admitted_bytes.take();
-        let floor = if has_plenty { FREE_INPUT_BYTES } else { 0 };
-        if client.unmeasured_bytes > floor + client.state_bytes / 16 {
+        // A user at its share leaves only a sixteenth of its bytes to the others, so far less may be unmeasured then.
+        let unmeasured_max = if has_plenty {
+            FREE_INPUT_BYTES + client.state_bytes / 16
+        } else {
+            client.state_bytes / 64
+        };
+        if client.unmeasured_bytes > unmeasured_max {
             (client.state_bytes, client.unmeasured_bytes) = (state_bytes(), 0);
         }
         client.charge(buffered);
