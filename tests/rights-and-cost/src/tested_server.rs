@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use config::ServerConfig;
 use control::service::ControlState;
@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 use crate::interface::Interface;
 
+const WORK_TIME_MAX: Duration = Duration::from_secs(300);
 /// Of all users.
 pub const PASSWORD: &str = "sesame";
 pub const SECRET_KEY: &str = "a signing secret";
@@ -165,12 +166,21 @@ impl TestedServer {
     }
 
     /// Waits until the server has no work left. `read` reads for all clients, and says whether anything has arrived.
-    pub fn settle(&self, mut read: impl FnMut() -> bool) {
-        loop {
-            while is_busy(&self.mailbox) {}
-            if !read() {
+    pub fn settle(&self, read: impl FnMut() -> bool) {
+        self.settle_within(usize::MAX, read);
+    }
+
+    /// As [`TestedServer::settle`], but it asks the server only so often. For work that may have no end.
+    pub fn settle_within(&self, polls_max: usize, mut read: impl FnMut() -> bool) {
+        let start = Instant::now();
+        for _ in 0..polls_max {
+            if !is_busy(&self.mailbox) && !read() {
                 return;
             }
+            assert!(
+                start.elapsed() < WORK_TIME_MAX,
+                "the server's work never ends"
+            );
         }
     }
 

@@ -342,7 +342,11 @@ impl RightsRun {
     }
 
     fn settle(&mut self) {
-        self.server.settle(|| {
+        self.settle_within(usize::MAX);
+    }
+
+    fn settle_within(&mut self, polls_max: usize) {
+        self.server.settle_within(polls_max, || {
             let polled = self.clients.iter_mut().map(|it| it.client.poll());
             polled.fold(self.federated.poll(), |any, has_read| any | has_read)
         });
@@ -350,7 +354,13 @@ impl RightsRun {
 
     /// Waits for all effects of a request, and has them judged.
     fn conclude(&mut self, actor: &Party, attempt: &Attempt) {
-        self.settle();
+        // A random shovel can close a loop, in which messages circle until it is deleted.
+        const LOOP_POLLS_MAX: usize = 2_000;
+        let is_bridge = |it: &Nature| matches!(it, Nature::LeavesBridge(_));
+        match attempt.is_accepted && attempt.natures.iter().any(is_bridge) {
+            true => self.settle_within(LOOP_POLLS_MAX),
+            false => self.settle(),
+        }
         for nature in attempt.natures.iter().filter(|_| attempt.is_accepted) {
             match nature {
                 Nature::Delays => self.server.await_due_messages(),

@@ -151,7 +151,11 @@ impl Stage {
             if !(is_sent && self.until(has_message)) {
                 let received = &client.wire().received;
                 let last = received[received.len().saturating_sub(300)..].escape_ascii();
-                return Err(format!("the second user is not served by {name}: {last}"));
+                let memory = (self.server)
+                    .inspect(|view| view.event_loop.engine.topology().memory().report(4));
+                return Err(format!(
+                    "the second user is not served by {name}: {last}; {memory:?}"
+                ));
             }
         }
         Ok(())
