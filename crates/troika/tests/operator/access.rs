@@ -158,10 +158,10 @@ pub fn openwire_with(
                     outcome.get_or_insert(Ok(()));
                 }
                 OpenwireCommand::ExceptionResponse(ExceptionResponse { exception, .. })
-                | OpenwireCommand::ConnectionError(ConnectionError { exception, .. }) => {
-                    if !matches!(outcome, Some(Err(_))) {
-                        outcome = Some(Err(*exception.unwrap()));
-                    }
+                | OpenwireCommand::ConnectionError(ConnectionError { exception, .. })
+                    if !matches!(outcome, Some(Err(_))) =>
+                {
+                    outcome = Some(Err(*exception.unwrap()));
                 }
                 _ => {}
             }
