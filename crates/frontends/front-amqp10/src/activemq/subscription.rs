@@ -100,7 +100,14 @@ pub(crate) fn rehearse_source(
         }
     };
     if let Some(name) = name {
-        jms::rehearse_subscription(&subscription_queue(client, &name), rehearsal);
+        let queue = subscription_queue(client, &name);
+        jms::rehearse_subscription(&queue, rehearsal);
+        if attach.source.is_none()
+            && let Some(queue) = scope.cx.names.queue(&queue)
+            && let Ok(places) = places_of(&topics_of(queue.id, scope))
+        {
+            jms::rehearse_consumer(&places, rehearsal);
+        }
     }
     if let Some(address) = attach.source.and_then(|it| it.address)
         && let Ok((places, _)) = split_composite(&destination_of(address, kind_of(capabilities)))
@@ -188,6 +195,23 @@ pub(super) fn unsubscribe(queue: QueueId, scope: &mut Amqp10Scope<'_, '_>) {
     }
 }
 
+/// The topics of a subscription, as a composite name. It is empty if the creation was interrupted.
+fn topics_of(queue: QueueId, scope: &Amqp10Scope<'_, '_>) -> String {
+    // Only the bindings of the subscriber have arguments.
+    let bindings = scope.cx.topology.bindings_to(BindingTarget::Queue(queue));
+    let own = bindings
+        .iter()
+        .filter(|binding| !binding.spec.arguments.is_empty());
+    Vec::from_iter(own.map(|binding| binding.spec.key.replace(Pattern::MANY, ">"))).join(",")
+}
+
+fn places_of(topics: &str) -> Result<Vec<DestinationName>, Amqp10Error> {
+    if topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(split_composite(&Destination::topic(topics))?.0)
+}
+
 /// A client asks for a durable subscription by its name. Qpid JMS then closes the link, to unsubscribe.
 pub(crate) fn attach_without_source(
     attach: &Attach<'_>,
@@ -202,19 +226,19 @@ pub(crate) fn attach_without_source(
         let text = format!("no durable subscription '{name}' exists for the client id '{client}'");
         return Err(Amqp10Error::new(condition::NOT_FOUND, text));
     };
+    let topics = topics_of(queue.id, scope);
+    let (places, rights) = (places_of(&topics)?, &scope.client.rights);
+    let may_read = (scope.shared.jms.state())
+        .authorize_consumer(&places, rights, scope.cx)
+        .is_ok();
+    if !may_read {
+        // The usual refusal would tell the topics.
+        let text = format!("not authorized to read the topics of the subscription '{name}'");
+        return Err(Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, text));
+    }
     if !attach.desired_capabilities.contains(GLOBAL) {
         scope.claim_client_id()?;
     }
-    // Only the bindings of the subscriber have arguments.
-    let bindings = scope
-        .cx
-        .topology
-        .bindings_to(BindingTarget::Queue(queue.id));
-    let own = bindings
-        .iter()
-        .filter(|binding| !binding.spec.arguments.is_empty());
-    let topics =
-        Vec::from_iter(own.map(|binding| binding.spec.key.replace(Pattern::MANY, ">"))).join(",");
     let address = [DestinationKind::Topic.prefix(), &topics].concat();
     let source = Source {
         address: Some(&address),
