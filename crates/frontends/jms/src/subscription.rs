@@ -170,7 +170,11 @@ impl TopicSubscription {
                     && binding.spec.arguments == self.arguments
             });
             match at {
-                Some(at) if binding.spec.filter == self.filter => drop(missing.remove(at)),
+                // One binding serves all topics with its key, such as `a.>` and `a.>.b`.
+                Some(at) if binding.spec.filter == self.filter => {
+                    let bound = missing.remove(at);
+                    missing.retain(|it| *it != bound);
+                }
                 None if !binding.spec.arguments.is_empty() => return Ok(SubscriptionStep::Delete),
                 Some(_) | None => {}
             }

@@ -273,6 +273,17 @@ fn a_durable_subscription_ends_when_its_link_is_closed() {
 }
 
 #[test]
+fn topics_with_the_same_pattern_share_a_binding() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let (mut producer, mut peer) = (client(node, "p"), client(node, "c"));
+    let topics = "topic://a.>,topic://a.>.b";
+    assert_eq!(peer.attach(node, receiver(1, topics)), "attach 1");
+    peer.flow(node, credit(1, 0, 2));
+    send(&mut producer, node, "topic://a.x", "once");
+    assert_eq!(peer.read(node), "transfer 1 once");
+}
+
+#[test]
 fn a_shared_subscription_ends_with_its_last_link() {
     let node = &mut jms_node(ActivemqSettings::default());
     let capabilities = Symbols::of(&["topic", "shared", "global"]);
@@ -626,6 +637,42 @@ fn a_wildcard_withholds_the_topics_that_its_user_may_not_read() {
     send(&mut producer, node, "topic://news.secret", "hidden");
     send(&mut producer, node, "topic://news.open", "shown");
     assert_eq!(peer.read(node), "transfer 1 shown");
+}
+
+#[test]
+fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: ".*".into(),
+        write: ".*".into(),
+        read: ".*".into(),
+        ..PermissionSpec::new("guest")
+    }));
+    let mut peer = client(node, "id");
+    let durable = |topic| Source {
+        address: Some(topic),
+        durable: TerminusDurability::UnsettledState,
+        ..Source::default()
+    };
+    for (name, topic) in [("a", "topic://open"), ("b", "topic://secret")] {
+        peer.attach(node, subscriber(1, name, durable(topic)));
+        detach(&mut peer, node, 1, false);
+    }
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        read: "^open".into(),
+        write: ".*".into(),
+        ..TopicPermissionSpec::new("guest", "amq.topic")
+    }));
+    let by_name = |handle, name| Attach {
+        source: None,
+        ..subscriber(handle, name, Source::default())
+    };
+    assert_eq!(peer.attach(node, by_name(1, "a")), "attach 1");
+    assert_eq!(
+        peer.attach(node, by_name(2, "b")),
+        "attach 2 null; detach 2 amqp:unauthorized-access"
+    );
 }
 
 #[test]
