@@ -244,6 +244,15 @@ impl ModelUser {
                 };
                 patterns[verb as usize].covers(&name[DEAD_PREFIX.len()..])
             }
+            // ActiveMQ's authorization knows no exchanges, so the queue's rights count for RabbitMQ's addresses of it.
+            Named::Exchange(name, Some(queue))
+                if name.is_empty()
+                    && interface == Interface::Amqp10
+                    && verb == RightTo::Write
+                    && self.entries.is_some() =>
+            {
+                matches(patterns, queue) && entry_permits(0, queue)
+            }
             Named::Exchange(name, key) => {
                 let shown = if name.is_empty() { "amq.default" } else { name };
                 let mut key = key.iter().filter(|_| name == TOPICS);
