@@ -153,13 +153,15 @@ fn has_joined(status: &ClusterStatus) -> bool {
         && voters().any(|it| !it.is_connected);
     let stays_without =
         own.kind == MemberRowKind::Learner || (is_second && !is_partner) || awaits_pair;
+    // The rows can be the leader's, which has the new vote before this node has applied it.
+    let is_in_step = match &status.pair {
+        Some(pair) => pair.state == PairCondition::InStep,
+        None => stays_without || !is_second,
+    };
     matches!(status.role, ClusterRole::Follower | ClusterRole::Leader)
         && status.leader.is_some()
         && (own.is_voter || stays_without)
-        && status
-            .pair
-            .as_ref()
-            .is_none_or(|pair| pair.state == PairCondition::InStep)
+        && is_in_step
 }
 
 /// What a new member's operator must know if no node may fail.
@@ -178,6 +180,7 @@ pub fn failover_advice(status: &ClusterStatus) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pair::PairRow;
 
     #[test]
     fn the_second_node_has_joined_only_with_its_vote_unless_pairs_are_held_back() {
@@ -201,6 +204,11 @@ mod tests {
         assert!(has_joined(&status));
         status.upgrade_waits_for.clear();
         status.members[1].is_voter = true;
+        assert!(!has_joined(&status), "only the leader knows of the pair");
+        status.pair = Some(PairRow {
+            state: PairCondition::InStep,
+            ..PairRow::default()
+        });
         assert!(has_joined(&status));
     }
 }
