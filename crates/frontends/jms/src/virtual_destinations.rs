@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use broker::properties::Released;
 use broker::record::Record;
-use broker::topology::{Route, RulePlace};
-use declarations::activemq::destination::{DestinationName, split_composite};
+use broker::topology::{Pattern, Route, RulePlace};
+use declarations::activemq::destination::{DestinationName, pattern, split_composite};
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::wildcard;
 use gateway::frontend::Context;
@@ -28,6 +28,12 @@ pub fn missing_target(place: &DestinationName, cx: &Context<'_>) -> Option<Arc<s
     is_forwarded.then(|| Arc::clone(missing))
 }
 
+/// Whether the binding of a subscriber matches a topic. In a binding, the word `#` is a wildcard, too.
+fn is_bound_for(subscribed: &str, topic: &str) -> bool {
+    wildcard::matches(subscribed, topic)
+        || subscribed.contains(Pattern::MANY) && Pattern::new(pattern(subscribed)).matches(topic)
+}
+
 /// The topic through which a message has reached a subscriber of `subscribed`, if it was sent elsewhere.
 pub fn forwarding_topic(
     subscribed: &Destination,
@@ -35,8 +41,7 @@ pub fn forwarding_topic(
     cx: &Context<'_>,
 ) -> Option<Destination> {
     let envelope = &record.envelope;
-    let is_direct =
-        |name: &str| envelope.address == TOPICS && wildcard::matches(name, envelope.key);
+    let is_direct = |name: &str| envelope.address == TOPICS && is_bound_for(name, envelope.key);
     if subscribed.physical_name.as_str().is_some_and(is_direct) {
         return None;
     }
@@ -56,7 +61,7 @@ pub fn forwarding_topic(
         cx.topology
             .route(address, &keys, &Released(properties), &mut route);
     });
-    let is_subscribed = |topic: &&str| places.iter().any(|it| wildcard::matches(&it.name, topic));
+    let is_subscribed = |topic: &&str| places.iter().any(|it| is_bound_for(&it.name, topic));
     let topic = route.topics().into_iter().find(is_subscribed)?;
     Some(Destination::topic(topic))
 }

@@ -1,21 +1,19 @@
-//! ActiveMQ's dialect: destinations, subscriptions, policies and rights.
+//! ActiveMQ's dialect: destinations, subscriptions and policies.
 
 use amqp10::{
     Attach, Described, Descriptor, Detach, Flow, Map, Modified, Open, Outcome, Performative,
     Properties, Rejected, Source, Symbols, Target, TerminusDurability, Value, descriptor,
     write_section,
 };
-use broker::topology::{Action, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec};
+use broker::topology::Action;
 use front_amqp10::{Amqp10Frontend, Amqp10Settings};
 use front_openwire::OpenwireFrontend;
-use gateway::access::RightsDecision;
 use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::policy::DestinationPolicy;
 use jms::{ActivemqSettings, RedeliveryPlugin, RedeliveryPolicy, SharedJms};
 use testbed::amqp10_client::{Amqp10Peer, counts, credit, message_with, receiver, sender};
 use testbed::harness::GatewayHarness;
-use testbed::harness_backend::{BackendPace, HarnessBackend};
 use testbed::openwire_client;
 
 pub const SENDER_ATTACHED: &str = "attach 0; flow 0 count=0 credit=1000";
@@ -36,7 +34,7 @@ pub fn jms_node(settings: ActivemqSettings) -> GatewayHarness {
 }
 
 /// A client whose link 0 is the anonymous relay.
-fn client(node: &mut GatewayHarness, container_id: &str) -> Amqp10Peer {
+pub fn client(node: &mut GatewayHarness, container_id: &str) -> Amqp10Peer {
     let mut peer = Amqp10Peer::open_with(
         node,
         Open {
@@ -59,12 +57,12 @@ fn addressed(to: &str, body: &str) -> Vec<u8> {
     )
 }
 
-fn send(peer: &mut Amqp10Peer, node: &mut GatewayHarness, to: &str, body: &str) -> String {
+pub fn send(peer: &mut Amqp10Peer, node: &mut GatewayHarness, to: &str, body: &str) -> String {
     let transfer = peer.new_transfer(0);
     peer.transfer(node, transfer, &addressed(to, body))
 }
 
-fn subscriber<'a>(handle: u32, name: &'a str, source: Source<'a>) -> Attach<'a> {
+pub fn subscriber<'a>(handle: u32, name: &'a str, source: Source<'a>) -> Attach<'a> {
     Attach {
         name,
         source: Some(source),
@@ -72,7 +70,12 @@ fn subscriber<'a>(handle: u32, name: &'a str, source: Source<'a>) -> Attach<'a> 
     }
 }
 
-fn detach(peer: &mut Amqp10Peer, node: &mut GatewayHarness, handle: u32, closed: bool) -> String {
+pub fn detach(
+    peer: &mut Amqp10Peer,
+    node: &mut GatewayHarness,
+    handle: u32,
+    closed: bool,
+) -> String {
     peer.send(
         node,
         Performative::Detach(Detach {
@@ -558,120 +561,6 @@ fn a_send_to_a_full_queue_waits_or_fails_as_its_policy_says() {
     assert_eq!(
         (counts(node, "waits"), counts(node, "free")),
         ((1, 0), (1, 0))
-    );
-}
-
-#[test]
-fn the_authorization_of_activemq_applies() {
-    let entry = |queues: &str, action| AuthorizationEntry {
-        places: AuthorizedPlaces::Queues(queues.into()),
-        action,
-        tags: ["*".to_owned()].into(),
-    };
-    let entries = [
-        entry("own.>", Action::Configure),
-        entry(">", Action::Write),
-        entry("own.r", Action::Read),
-    ];
-    let node = &mut jms_node(ActivemqSettings {
-        authorization: Some(entries.into()),
-        ..ActivemqSettings::default()
-    });
-    let mut peer = client(node, "");
-    assert_eq!(
-        send(&mut peer, node, "own.w", "m"),
-        "disposition 0..0 accepted"
-    );
-    for to in ["new", "topic://t", "own.w,new"] {
-        assert!(
-            send(&mut peer, node, to, "m").ends_with("rejected amqp:unauthorized-access"),
-            "{to}"
-        );
-    }
-    assert_eq!(peer.attach(node, receiver(1, "own.r")), "attach 1");
-    for (handle, from) in (2..).zip(["own.w", "own.*", "own.r,own.w", "topic://t"]) {
-        assert!(
-            peer.attach(node, receiver(handle, from))
-                .ends_with("amqp:unauthorized-access"),
-            "{from}"
-        );
-    }
-    assert_eq!(counts(node, "own.w"), (1, 0));
-}
-
-#[test]
-fn a_wildcard_gets_a_queue_that_was_created_during_an_outage_of_its_backend() {
-    let node = &mut jms_node(ActivemqSettings::default());
-    let mut producer = client(node, "p");
-    node.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
-    let mut peer = client(node, "c");
-    assert_eq!(peer.attach(node, receiver(1, "w.*")), "attach 1");
-    peer.flow(node, credit(1, 0, 5));
-    let usual = std::mem::replace(&mut node.backend().decide, |_| RightsDecision::FAILED);
-    send(&mut producer, node, "w.new", "n");
-    node.advance_time(2_000);
-    assert_eq!(peer.read(node), "");
-    node.backend().decide = usual;
-    node.advance_time(4_000);
-    assert_eq!(peer.read(node), "transfer 1 n");
-}
-
-#[test]
-fn a_wildcard_withholds_the_topics_that_its_user_may_not_read() {
-    let node = &mut jms_node(ActivemqSettings::default());
-    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    node.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: ".*".into(),
-        write: ".*".into(),
-        read: ".*".into(),
-        ..PermissionSpec::new("guest")
-    }));
-    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
-        read: "^(?!news.secret)".into(),
-        write: ".*".into(),
-        ..TopicPermissionSpec::new("guest", "amq.topic")
-    }));
-    let (mut producer, mut peer) = (client(node, "p"), client(node, "c"));
-    assert_eq!(peer.attach(node, receiver(1, "topic://news.*")), "attach 1");
-    peer.flow(node, credit(1, 0, 1));
-    send(&mut producer, node, "topic://news.secret", "hidden");
-    send(&mut producer, node, "topic://news.open", "shown");
-    assert_eq!(peer.read(node), "transfer 1 shown");
-}
-
-#[test]
-fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
-    let node = &mut jms_node(ActivemqSettings::default());
-    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    node.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: ".*".into(),
-        write: ".*".into(),
-        read: ".*".into(),
-        ..PermissionSpec::new("guest")
-    }));
-    let mut peer = client(node, "id");
-    let durable = |topic| Source {
-        address: Some(topic),
-        durable: TerminusDurability::UnsettledState,
-        ..Source::default()
-    };
-    for (name, topic) in [("a", "topic://open"), ("b", "topic://secret")] {
-        peer.attach(node, subscriber(1, name, durable(topic)));
-        detach(&mut peer, node, 1, false);
-    }
-    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
-        read: "^open".into(),
-        write: ".*".into(),
-        ..TopicPermissionSpec::new("guest", "amq.topic")
-    }));
-    let by_name = |handle, name| Attach {
-        source: None,
-        ..subscriber(handle, name, Source::default())
-    };
-    assert_eq!(peer.attach(node, by_name(1, "a")), "attach 1");
-    assert_eq!(
-        peer.attach(node, by_name(2, "b")),
-        "attach 2 null; detach 2 amqp:unauthorized-access"
     );
 }
 

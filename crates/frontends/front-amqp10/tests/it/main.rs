@@ -2,6 +2,7 @@
 
 mod access;
 mod activemq;
+mod activemq_rights;
 mod connections;
 mod fuzz_corpus;
 mod management;

@@ -1,0 +1,128 @@
+//! Rights in ActiveMQ's dialect.
+
+use amqp10::{Attach, Source, TerminusDurability};
+use broker::topology::{Action, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec};
+use gateway::access::RightsDecision;
+use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
+use jms::ActivemqSettings;
+use testbed::amqp10_client::{counts, credit, receiver};
+use testbed::harness_backend::{BackendPace, HarnessBackend};
+
+use crate::activemq::{client, detach, jms_node, send, subscriber};
+
+#[test]
+fn the_authorization_of_activemq_applies() {
+    let entry = |queues: &str, action| AuthorizationEntry {
+        places: AuthorizedPlaces::Queues(queues.into()),
+        action,
+        tags: ["*".to_owned()].into(),
+    };
+    let entries = [
+        entry("own.>", Action::Configure),
+        entry(">", Action::Write),
+        entry("own.r", Action::Read),
+    ];
+    let node = &mut jms_node(ActivemqSettings {
+        authorization: Some(entries.into()),
+        ..ActivemqSettings::default()
+    });
+    let mut peer = client(node, "");
+    assert_eq!(
+        send(&mut peer, node, "own.w", "m"),
+        "disposition 0..0 accepted"
+    );
+    for to in ["new", "topic://t", "own.w,new"] {
+        assert!(
+            send(&mut peer, node, to, "m").ends_with("rejected amqp:unauthorized-access"),
+            "{to}"
+        );
+    }
+    assert_eq!(peer.attach(node, receiver(1, "own.r")), "attach 1");
+    for (handle, from) in (2..).zip(["own.w", "own.*", "own.r,own.w", "topic://t"]) {
+        assert!(
+            peer.attach(node, receiver(handle, from))
+                .ends_with("amqp:unauthorized-access"),
+            "{from}"
+        );
+    }
+    assert_eq!(counts(node, "own.w"), (1, 0));
+}
+
+#[test]
+fn a_wildcard_gets_a_queue_that_was_created_during_an_outage_of_its_backend() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut producer = client(node, "p");
+    node.set_backend(Some(HarnessBackend::asked(BackendPace::Late)));
+    let mut peer = client(node, "c");
+    assert_eq!(peer.attach(node, receiver(1, "w.*")), "attach 1");
+    peer.flow(node, credit(1, 0, 5));
+    let usual = std::mem::replace(&mut node.backend().decide, |_| RightsDecision::FAILED);
+    send(&mut producer, node, "w.new", "n");
+    node.advance_time(2_000);
+    assert_eq!(peer.read(node), "");
+    node.backend().decide = usual;
+    node.advance_time(4_000);
+    assert_eq!(peer.read(node), "transfer 1 n");
+}
+
+#[test]
+fn a_wildcard_withholds_the_topics_that_its_user_may_not_read() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: ".*".into(),
+        write: ".*".into(),
+        read: ".*".into(),
+        ..PermissionSpec::new("guest")
+    }));
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        read: "^(?!news.secret)".into(),
+        write: ".*".into(),
+        ..TopicPermissionSpec::new("guest", "amq.topic")
+    }));
+    let mut producer = client(node, "p");
+    for topic in ["topic://news.*", "topic://news.#", "topic://#"] {
+        let mut peer = client(node, topic);
+        assert_eq!(peer.attach(node, receiver(1, topic)), "attach 1");
+        peer.flow(node, credit(1, 0, 1));
+        send(&mut producer, node, "topic://news.secret", "hidden");
+        send(&mut producer, node, "topic://news.open", "shown");
+        assert_eq!(peer.read(node), "transfer 1 shown", "{topic}");
+    }
+}
+
+#[test]
+fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: ".*".into(),
+        write: ".*".into(),
+        read: ".*".into(),
+        ..PermissionSpec::new("guest")
+    }));
+    let mut peer = client(node, "id");
+    let durable = |topic| Source {
+        address: Some(topic),
+        durable: TerminusDurability::UnsettledState,
+        ..Source::default()
+    };
+    for (name, topic) in [("a", "topic://open"), ("b", "topic://secret")] {
+        peer.attach(node, subscriber(1, name, durable(topic)));
+        detach(&mut peer, node, 1, false);
+    }
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        read: "^open".into(),
+        write: ".*".into(),
+        ..TopicPermissionSpec::new("guest", "amq.topic")
+    }));
+    let by_name = |handle, name| Attach {
+        source: None,
+        ..subscriber(handle, name, Source::default())
+    };
+    assert_eq!(peer.attach(node, by_name(1, "a")), "attach 1");
+    assert_eq!(
+        peer.attach(node, by_name(2, "b")),
+        "attach 2 null; detach 2 amqp:unauthorized-access"
+    );
+}
