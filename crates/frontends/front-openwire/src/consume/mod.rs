@@ -3,7 +3,7 @@
 mod abandoned;
 pub(crate) mod ack_range;
 mod acknowledge;
-mod attachments;
+pub(crate) mod attachments;
 pub(crate) mod consumer;
 pub(crate) mod consumers;
 mod consuming;

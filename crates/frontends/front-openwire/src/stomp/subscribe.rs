@@ -21,6 +21,7 @@ use super::headers::{flag, invalid, kept, number, short};
 use super::subscriptions::{StompAckMode, StompSubscription};
 use super::{StompChange, StompConnection, StompOutput};
 use crate::connection::OpenwireConnection;
+use crate::consume::attachments::{AttachmentSource, QueueAttachment};
 use crate::consume::requeue::LastDelivered;
 use crate::limits::PREFETCH_MAX;
 use crate::produce::sessions::DEFAULT_SESSION;
@@ -341,8 +342,13 @@ impl OpenwireConnection {
         else {
             return;
         };
-        let kind = consumer.info.destination.as_ref().map(|to| to.kind);
-        let is_queue = kind == Some(DestinationKind::Queue) && !subscription.shows_exchange;
+        // A composite has the kind of its first part, so the attachment decides.
+        let is_jms_queue = |part: &QueueAttachment| match &part.source {
+            AttachmentSource::Queue(queue) => queue.kind == DestinationKind::Queue,
+            AttachmentSource::Topic { .. } => false,
+        };
+        let lost = (consumer.attachments.iter()).find(|part| part.attached == attached);
+        let is_queue = lost.is_some_and(is_jms_queue) && !subscription.shows_exchange;
         if consumer.opening.is_some() || (is_queue && !consumer.info.browser) {
             return;
         }
