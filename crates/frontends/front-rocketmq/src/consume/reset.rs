@@ -18,6 +18,7 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use gateway::clock::SteadyTime;
 use gateway::frontend::Context;
+use gateway::guard::Rights;
 use gateway::operated::MovedOffsets;
 use remoting::body::{ConsumeType, MessageQueue, ResetOffsetBody, ResetOffsetBodyForC, to_vec};
 use remoting::header::Header;
@@ -420,6 +421,11 @@ impl RocketmqCoordinator {
         let table = to_vec(&body);
         let members = self.clients.consumer_group(&moved.group);
         for (session, client) in members.iter().flat_map(|group| once_each(&group.members)) {
+            // The group is not enough to learn the name of a topic.
+            let rights = Rights::rocketmq(client.user.clone(), *session, client.address.ip());
+            if !rights.may_list(Resource::Address(&moved.topic), cx) {
+                continue;
+            }
             let code = RequestCode::ResetConsumerClientOffset;
             let table_for_c;
             let table = if client.language == Language::Cpp {

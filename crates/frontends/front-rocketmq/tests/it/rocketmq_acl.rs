@@ -190,6 +190,30 @@ fn retries_belong_to_the_group_and_dead_letters_do_not() {
 }
 
 #[test]
+fn a_member_is_told_of_a_reset_only_in_a_topic_that_its_user_may_know() {
+    let mut it = AclWorld::new();
+    it.add(&["Custom Group:CG Sub Allow", "Custom Topic:news Sub Allow"]);
+    assert_eq!(
+        it.user.heartbeat(&mut it.world, "m", "CG", &["news"]).code,
+        0
+    );
+    it.user.take(&mut it.world);
+    for (topic, expected) in [("payroll", 0), ("news", 1)] {
+        let group = [("topic", topic), ("consumerGroup", "CG")];
+        let offset = [group, [("queueId", "0"), ("commitOffset", "1")]].concat();
+        assert_eq!(it.ask(Code::UpdateConsumerOffset, &offset).code, 0);
+        let reset = [
+            ("topic", topic),
+            ("group", "CG"),
+            ("timestamp", "0"),
+            ("isForce", "true"),
+        ];
+        assert_eq!(it.ask(Code::InvokeBrokerToResetOffset, &reset).code, 0);
+        assert_eq!(it.user.take(&mut it.world).len(), expected, "{topic}");
+    }
+}
+
+#[test]
 fn deleting_needs_its_own_action() {
     let mut it = AclWorld::new();
     for (line, code) in [
