@@ -19,6 +19,9 @@ pub fn rehearse_consumer(places: &[DestinationName], rehearsal: &Rehearsal<'_, '
     for place in places.iter().filter(|place| !place.is_advisory()) {
         if rehearsal.needs_jms(Action::Read, &place.object()) && !place.kind.is_topic() {
             queues_matching(place, rehearsal.rights, rehearsal.cx).for_each(drop);
+            if let Some(queue) = rehearsal.cx.names.queue(&place.name) {
+                rehearsal.needs_queue(Action::Read, queue.id);
+            }
         }
     }
 }

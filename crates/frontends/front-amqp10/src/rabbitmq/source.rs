@@ -127,7 +127,7 @@ pub(crate) fn rehearse(address: &RabbitmqAddress<'_>, rehearsal: &Rehearsal<'_, 
             for action in [Action::Configure, Action::Write, Action::Read] {
                 rehearsal.needs(action, Resource::Queue(&queue));
             }
-            rehearsal.needs_key(Action::Read, name, key.as_deref().unwrap_or_default());
+            rehearsal.needs_binding_source(name, key.as_deref().unwrap_or_default());
         }
         RabbitmqAddress::Exchange { .. } => {}
     }

@@ -1,12 +1,17 @@
 //! The [rehearsals](Rehearsal) of commands.
 
+use std::sync::Arc;
+
+use broker::topology::{TopologyChange, UnusedCondition};
 use declarations::activemq::destination::{DestinationName, split_composite};
 use declarations::activemq::names::{MANAGEMENT, subscription_queue};
 use declarations::activemq::object::JmsObject;
 use gateway::access::Action;
 use gateway::guard::Rehearsal;
 use jms::{is_management, rehearse_consumer, rehearse_send, rehearse_subscription};
-use openwire::{Destination, JavaString, Message, OpenwireCommand};
+use openwire::{
+    Destination, DestinationInfo, DestinationKind, JavaString, Message, OpenwireCommand,
+};
 
 use super::OpenwireConnection;
 use crate::wire::scope::OpenwireScope;
@@ -66,6 +71,9 @@ impl OpenwireConnection {
             OpenwireCommand::DestinationInfo(info) => {
                 for place in places(&info.destination) {
                     rehearsal.needs_jms(Action::Configure, &place.object());
+                    if info.operation_type == DestinationInfo::REMOVE {
+                        rehearse_deletion(&place, rehearsal);
+                    }
                 }
             }
             // The others name no destination.
@@ -105,6 +113,22 @@ impl OpenwireConnection {
             rehearse_send(&places(&message.reply_to), rehearsal);
         }
     }
+}
+
+/// The name of a temporary destination can be that of a queue or an exchange with other rules.
+fn rehearse_deletion(place: &DestinationName, rehearsal: &Rehearsal<'_, '_>) {
+    let (names, name) = (rehearsal.cx.names, Arc::clone(&place.name));
+    let deletion = match place.kind {
+        DestinationKind::Queue | DestinationKind::TempQueue if names.queue(&name).is_some() => {
+            TopologyChange::DeleteQueue { name }
+        }
+        DestinationKind::TempTopic if names.address(&name).is_some() => {
+            let condition = UnusedCondition::Required;
+            TopologyChange::DeleteAddress { name, condition }
+        }
+        _ => return,
+    };
+    rehearsal.needs_change(&deletion);
 }
 
 /// A destination that cannot be read is refused without a right.

@@ -303,7 +303,7 @@ impl Rights {
         })
     }
 
-    fn check_binding_source(
+    pub(super) fn check_binding_source(
         &self,
         source: &str,
         key: &str,

@@ -109,6 +109,11 @@ impl Rehearsal<'_, '_> {
             && self.rights.permits_key(action, exchange, key, self.cx)
     }
 
+    /// The right to bind to an exchange with this key. For a JMS connection, the keys of its topics have other rules.
+    pub fn needs_binding_source(&self, exchange: &str, key: &str) -> bool {
+        (self.rights.check_binding_source(exchange, key, self.cx)).is_ok()
+    }
+
     pub fn needs_jms(&self, action: Action, object: &JmsObject<'_>) -> bool {
         self.rights.permits_jms(action, object, self.cx)
     }

@@ -43,7 +43,7 @@ pub(super) fn rehearse(request: ManagementRequest, rehearsal: &Rehearsal<'_, '_>
             if let Resource::Address(name) = target {
                 rehearsal.needs_every_key(name);
             }
-            rehearsal.needs_key(Action::Read, &binding.source, &binding.key)
+            rehearsal.needs_binding_source(&binding.source, &binding.key)
         }
         ManagementRequest::RenewToken(_) => rehearsal.rights.is_admitted(rehearsal.cx),
     }
