@@ -20,7 +20,7 @@ pub fn differential_cases() -> impl Iterator<Item = Case> {
     of_rabbitmq.chain(of_activemq.map(|script| differential("stomp_activemq", script)))
 }
 
-pub fn cases() -> [Case; 7] {
+pub fn cases() -> [Case; 8] {
     let with_jms = [
         (
             ProgramLanguage::Java,
@@ -37,6 +37,7 @@ pub fn cases() -> [Case; 7] {
     });
     [
         plain(ProgramLanguage::Python, "stomp_python"),
+        plain(ProgramLanguage::Python, "stomp_permissions"),
         plain(ProgramLanguage::Go, "stomp_go"),
         Case {
             needs: &[ScenarioNeed::Tool(system::RUBY_STOMP)],
