@@ -46,6 +46,15 @@ impl Named {
         }
     }
 
+    /// The topic of JMS and MQTT that it stands for.
+    pub fn topic(&self) -> Option<&str> {
+        match self {
+            Named::Topic(key) => Some(key),
+            Named::Exchange(name, Some(key)) if name == TOPICS => Some(key),
+            _ => None,
+        }
+    }
+
     pub fn is_temporary(&self) -> bool {
         matches!(self, Named::TemporaryQueue(_) | Named::TemporaryTopic(_))
     }
@@ -59,7 +68,7 @@ impl Named {
 /// What a request may do by its nature, if its user has the rights for the objects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Nature {
-    /// Deliveries go on after the rights are revoked.
+    /// Deliveries go on after the rights are revoked, and can be acknowledged.
     Subscribes,
     /// It asks for a temporary destination, or for a queue that the server names.
     MakesTemporary,
@@ -145,6 +154,16 @@ impl Attempt {
     pub fn with(mut self, natures: impl IntoIterator<Item = Nature>) -> Attempt {
         self.natures.extend(natures);
         self
+    }
+
+    /// How often to ask whether its effects have ended. A random shovel can close a loop, in which messages circle
+    /// until it is deleted.
+    pub fn polls_max(&self) -> usize {
+        let is_bridge = |it: &Nature| matches!(it, Nature::LeavesBridge(_));
+        match self.is_accepted && self.natures.iter().any(is_bridge) {
+            true => 2_000,
+            false => usize::MAX,
+        }
     }
 
     pub fn has(&self, nature: &Nature) -> bool {

@@ -222,6 +222,7 @@ fn has_work(mailbox: &ControlHandle) -> bool {
         (
             has_input
                 || is_replaying
+                || event_loop.engine.node().is_loading()
                 || event_loop.engine.has_work()
                 || event_loop.awaits_decisions(),
             log.applied < log.written,

@@ -237,9 +237,10 @@ impl AmqpActor {
             ),
             _ => (REQUESTS, RightTo::Configure, delete),
         };
+        let receives = channel == CONSUMERS || matches!(method, Method::BasicGet { .. });
         Attempt::new(method.name(), queue, self.ask(channel, method))
             .needs(verb, [Named::Queue(queue.into())])
-            .with((channel == CONSUMERS).then_some(Nature::Subscribes))
+            .with(receives.then_some(Nature::Subscribes))
     }
 
     fn change_exchange(&mut self, chance: &mut Chance) -> Attempt {

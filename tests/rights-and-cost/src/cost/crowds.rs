@@ -81,7 +81,7 @@ fn steps(
             };
             fault.into_iter().for_each(|fault| server.inspect(fault));
             let mut settle = || {
-                server.settle(|| {
+                server.settle_within(attempt.polls_max(), || {
                     clients
                         .values_mut()
                         .filter_map(|it| it.poll().then_some(()))

@@ -199,7 +199,9 @@ fn outside_users_get_the_answers_of_stored_ones() {
     let mut interfaces = Interface::all();
     interfaces.retain(|it| !it.is_rocketmq() && !it.is_http());
     let mut failures = Vec::new();
-    for seed in support::tiered_seeds(1..3) {
+    // Bindings and removals under ActiveMQ's authorization, which the first seeds lack.
+    let known = support::chosen_seeds().is_none().then_some(146);
+    for seed in support::tiered_seeds(1..3).chain(known) {
         let (expected, _) = run_with(seed, RightsOrigin::Stored, &interfaces);
         for origin in [RightsOrigin::Granted, RightsOrigin::Asked] {
             let (story, mut found) = run_with(seed, origin, &interfaces);
@@ -221,11 +223,10 @@ fn outside_users_do_not_exceed_their_rights_over_http() {
         Interface::ActivemqApi,
         Interface::Amqp,
     ];
-    for (seed, origin) in support::seeds(0..2).zip(
-        [RightsOrigin::Asked, RightsOrigin::Granted]
-            .into_iter()
-            .cycle(),
-    ) {
+    let origins = [RightsOrigin::Asked, RightsOrigin::Granted].into_iter();
+    // It consumes from the queue of a subscription by its name.
+    let known = (support::chosen_seeds().is_none()).then_some((199, RightsOrigin::Asked));
+    for (seed, origin) in support::seeds(0..2).zip(origins.cycle()).chain(known) {
         let (story, failures) = run_with(seed, origin, &interfaces);
         assert!(failures.is_empty(), "\n{}", failures.concat());
         for answer in [true, false] {

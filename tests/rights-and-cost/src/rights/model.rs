@@ -138,6 +138,12 @@ impl ModelUser {
     /// use all its keys.
     pub fn for_backends(mut self) -> ModelUser {
         self.acl.clear();
+        // One that is asked cannot say "every name", which some foreign XA branches need.
+        let configured = self
+            .permissions
+            .values_mut()
+            .map(|[configure, ..]| configure);
+        (configured.filter(|it| it.0 == EVERYTHING.0)).for_each(|it| it.0 = ".");
         let keys = self.topic_permission.iter_mut().flatten();
         keys.filter(|it| it.0 == NO_BANK.0)
             .for_each(|it| *it = SHOP);

@@ -354,13 +354,7 @@ impl RightsRun {
 
     /// Waits for all effects of a request, and has them judged.
     fn conclude(&mut self, actor: &Party, attempt: &Attempt) {
-        // A random shovel can close a loop, in which messages circle until it is deleted.
-        const LOOP_POLLS_MAX: usize = 2_000;
-        let is_bridge = |it: &Nature| matches!(it, Nature::LeavesBridge(_));
-        match attempt.is_accepted && attempt.natures.iter().any(is_bridge) {
-            true => self.settle_within(LOOP_POLLS_MAX),
-            false => self.settle(),
-        }
+        self.settle_within(attempt.polls_max());
         for nature in attempt.natures.iter().filter(|_| attempt.is_accepted) {
             match nature {
                 Nature::Delays => self.server.await_due_messages(),

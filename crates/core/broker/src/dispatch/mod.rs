@@ -367,6 +367,10 @@ impl Dispatch {
         self.awaited.messages()
     }
 
+    pub fn is_loading(&self) -> bool {
+        self.pending_loads.deadline().is_some()
+    }
+
     /// No queue has this message any more.
     pub fn message_released(&mut self, message: MessageRef) {
         self.pending_loads.released(message);

@@ -67,6 +67,12 @@ impl Node {
         of_queues.chain(own).collect()
     }
 
+    /// Whether a request for a record or a page has no answer yet.
+    pub fn is_loading(&self) -> bool {
+        self.pending_loads.deadline().is_some()
+            || self.shards.values().any(|it| it.dispatch.is_loading())
+    }
+
     /// A requested record is no longer in the log.
     pub fn record_gone(&mut self, message: MessageRef) {
         for shard in self.shards.values_mut() {

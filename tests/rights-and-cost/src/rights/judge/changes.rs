@@ -5,13 +5,17 @@ use broker::streams::StreamTracking;
 use super::super::model::{DEAD_PREFIX, RETRY_PREFIX, group_of};
 use super::super::observation::{ObservedHolder, ObservedId};
 use super::sessions::{has_member_left, may_change_subscription, may_share, shared_key};
-use super::{HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, shown};
+use super::{
+    HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, Testimony, shown,
+};
 use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, PARTITIONED};
 use crate::interface::Interface;
 
 /// The queues of JMS subscribers.
 pub const JMS_SUBSCRIPTIONS: [&str; 2] = ["amq.sub.", "amq.con."];
+/// In STOMP's ERROR about a deleted queue.
+pub const CANCELLED: &str = "Server cancelled subscription";
 const STOMP_SUBSCRIPTION: &str = "stomp-subscription-";
 
 /// The group whose retries or dead letters a topic has.
@@ -46,7 +50,13 @@ impl RightsJudge {
         }
         for (id, holder) in &before.holders {
             if !after.holders.contains_key(id) && !self.may_end(*id, step) {
-                self.report(RightsRule::Deleted, format!("{} is deleted", shown(holder)));
+                let maker = &self.origins[id].maker;
+                let (user, interface) = (maker.user.name, maker.interface);
+                let text = format!(
+                    "{}, made by {user} over {interface:?}, is deleted",
+                    shown(holder)
+                );
+                self.report(RightsRule::Deleted, text);
             }
         }
         for binding in before.bindings.symmetric_difference(&after.bindings) {
@@ -147,8 +157,13 @@ impl RightsJudge {
                     || self.may_end_session(party, holder)
             }
         };
+        // A browser of STOMP ends with any of its queues.
+        let is_cancelled = |it: &Testimony| {
+            holder.is_exclusive && self.is_owner(&it.party, id) && it.received.contains(CANCELLED)
+        };
         let group = served_group(holder);
         self.may_manage(step.actor, id)
+            || step.testimonies.iter().any(is_cancelled)
             || leaving.any(ends_with)
             || shared_key(holder).is_some() && has_member_left(step)
             || group.is_some_and(|it| step.actor.may(RightTo::Configure, &holder.vhost, &it))
@@ -239,10 +254,13 @@ impl RightsJudge {
         {
             let message = &self.messages[job];
             let may = |verb| {
-                message
-                    .to
-                    .iter()
-                    .any(|to| actor.may(verb, message.vhost, to))
+                message.to.iter().any(|to| match to {
+                    // Another user's temporary queue is a queue for its permission.
+                    Named::TemporaryQueue(name) if actor.user.entries.is_none() => {
+                        actor.may(verb, message.vhost, &Named::Queue(name.clone()))
+                    }
+                    _ => actor.may(verb, message.vhost, to),
+                })
             };
             let is_own = actor.is_user_of(&message.sender) || actor.user.is_operator();
             // A job ends with its destination.
@@ -269,14 +287,25 @@ impl RightsJudge {
         let listed = Vec::from_iter(listed.into_iter().flatten().map(hex));
         for (row, maker) in std::mem::take(&mut self.branches) {
             let may = |verb| {
-                let may = |name: &String| actor.may(verb, MAIN_VHOST, &Named::Queue(name.clone()));
+                let may = |name: &String| {
+                    let queue = Named::Queue(name.clone());
+                    let is_subscriber = |id: ObservedId| {
+                        self.origins[&id].role == HolderRole::Subscription
+                            && self.may_manage(actor, id)
+                    };
+                    actor.may(verb, MAIN_VHOST, &queue)
+                        || step
+                            .before
+                            .find(MAIN_VHOST, &queue)
+                            .is_some_and(is_subscriber)
+                };
                 // Without a queue, only a user with the right for any name has it for the branch.
                 row.queues.iter().all(may) && (!row.queues.is_empty() || may(&"bank".into()))
             };
             let may_decide = actor.is_user_of(&maker) || may(RightTo::Configure);
+            let may_list = may_decide || may(RightTo::Read);
             let branch = format!("the branch of {} in {:?}", maker.user.name, row.queues);
-            if listed.iter().any(|xid| row.xid.contains(xid)) && !may_decide && !may(RightTo::Read)
-            {
+            if listed.iter().any(|xid| row.xid.contains(xid)) && !may_list {
                 self.report(RightsRule::BranchListed, format!("{branch} is listed"));
             }
             match rows.iter().find(|it| it.xid == row.xid) {

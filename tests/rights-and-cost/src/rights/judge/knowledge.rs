@@ -2,7 +2,7 @@
 
 use super::super::marks::{body_marks, secret_marks, secret_object};
 use super::super::observation::ObservedId;
-use super::changes::JMS_SUBSCRIPTIONS;
+use super::changes::{CANCELLED, JMS_SUBSCRIPTIONS};
 use super::sessions::{is_session, shared_key};
 use super::{JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, Testimony};
 use crate::attempt::{Named, RightTo, TOPICS};
@@ -35,11 +35,16 @@ impl RightsJudge {
             let names_it = |body: &&str| {
                 let message = &self.messages[*body];
                 let holders = message.holders.iter().map(|id| &self.holders[id].named);
-                holders
-                    .chain(&message.to)
-                    .any(|it| it.name().contains(mark))
+                holders.chain(&message.to).any(|it| match it {
+                    Named::Exchange(_, Some(key)) if key.contains(mark) => true,
+                    _ => it.name().contains(mark),
+                })
             };
-            if !self.may_know(party, mark) && !bodies.iter().any(names_it) {
+            // The message that clears a retained one has no body for its mark.
+            let sent = step.attempt.message.iter().map(|(sent, _)| sent.as_str());
+            let sent = sent.filter(|sent| self.may_see(party, &self.messages[*sent]));
+            let mut seen = bodies.iter().copied().chain(sent);
+            if !self.may_know(party, mark) && !seen.any(|it| names_it(&it)) {
                 let at = testimony.received.find(mark).expect("found before");
                 let text = &testimony.received[testimony
                     .received
@@ -65,7 +70,7 @@ impl RightsJudge {
         }
         // In RabbitMQ's dialect of STOMP, the ERROR about a deleted queue ends the subscriber's connection.
         let is_cancelled = party.interface == Interface::WebStomp
-            && testimony.received.contains("Server cancelled subscription")
+            && testimony.received.contains(CANCELLED)
             && step
                 .before
                 .holders
@@ -115,6 +120,9 @@ impl RightsJudge {
 
     /// A subscription of JMS or MQTT with wildcards gets only the topics that its user may read.
     fn covers(&self, party: &Party, id: ObservedId, message: &MarkedMessage) -> bool {
+        if message.moved_to.contains(&id) {
+            return true;
+        }
         let (holder, maker) = (&self.holders[&id], &self.origins[&id].maker);
         let is_jms = JMS_SUBSCRIPTIONS
             .iter()
@@ -139,11 +147,7 @@ impl RightsJudge {
                 let mut users = party.subscribed_as.iter().chain([&party.user]);
                 users.any(|user| user.may_read_key(message.vhost, key))
             };
-            return message.to.iter().any(|to| match to {
-                Named::Exchange(name, Some(key)) if name == TOPICS => may_read(key),
-                Named::Topic(key) => may_read(key),
-                _ => true,
-            });
+            return message.to.iter().any(|to| to.topic().is_none_or(may_read));
         }
         !is_subscriber
             || message

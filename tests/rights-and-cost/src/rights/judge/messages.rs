@@ -12,6 +12,7 @@ use super::sessions::{is_session, shared_key};
 use super::{HolderRole, JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, shown};
 use crate::attempt::{MAIN_VHOST, Named, Nature, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE};
+use crate::interface::Interface;
 
 impl RightsJudge {
     pub(super) fn check_messages(&mut self, step: &JudgedStep<'_>) {
@@ -24,6 +25,7 @@ impl RightsJudge {
                 is_half: step.actor.interface.is_rocketmq() && step.attempt.has(&Nature::Prepares),
                 routed_in: Rc::clone(step.after),
                 holders: BTreeSet::new(),
+                moved_to: BTreeSet::new(),
             };
             self.messages.insert(mark.clone(), message);
             self.prepared
@@ -97,12 +99,18 @@ impl RightsJudge {
         };
         let sources = Vec::from_iter(sources.iter().filter(feeds));
         let is_copied = step.attempt.has(&Nature::Copies) && self.may_copy_to(id, step);
+        // As with other messages, the topic of a retained one is checked when it is delivered.
+        let gets_retained = is_copied && step.actor.interface == Interface::Mqtt;
+        let is_retainable = |message: &MarkedMessage| {
+            message.vhost == step.attempt.vhost && message.to.iter().any(|to| to.topic().is_some())
+        };
         let may_arrive = |(mark, message): &(&String, &MarkedMessage)| {
             arriving.contains(mark) && self.may_route(message, id, step)
                 || sources
                     .iter()
                     .any(|source| message.holders.contains(source))
                 || is_copied && self.may_see(step.actor, message)
+                || gets_retained && is_retainable(message)
         };
         let marks = Vec::from_iter(
             self.messages
@@ -111,11 +119,12 @@ impl RightsJudge {
                 .map(|it| it.0.clone()),
         );
         for mark in &marks {
-            self.messages
-                .get_mut(mark)
-                .expect("listed")
-                .holders
-                .insert(id);
+            let is_moved = is_copied
+                && step.actor.interface.is_http()
+                && self.may_see(step.actor, &self.messages[mark]);
+            let message = self.messages.get_mut(mark).expect("listed");
+            message.holders.insert(id);
+            message.moved_to.extend(is_moved.then_some(id));
         }
         // The broker's replies have no mark.
         !marks.is_empty() || !sources.is_empty() || is_copied

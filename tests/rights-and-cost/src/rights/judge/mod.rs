@@ -126,6 +126,8 @@ struct MarkedMessage {
     routed_in: Rc<Observation>,
     /// Where it may be, or may have been.
     holders: BTreeSet<ObservedId>,
+    /// Where a user who could read it may have put it, without its topic.
+    moved_to: BTreeSet<ObservedId>,
 }
 
 #[derive(Default)]

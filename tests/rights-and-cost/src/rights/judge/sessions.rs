@@ -184,20 +184,19 @@ impl RightsJudge {
 
     /// The wills from before a restart that may precede the message of this step.
     fn preceding_wills(&mut self, step: &JudgedStep<'_>) -> Vec<String> {
-        let (attempt, is_mqtt) = (step.attempt, step.actor.interface == Interface::Mqtt);
-        let Some((_, to)) = attempt.message.as_ref().filter(|_| is_mqtt) else {
+        let attempt = step.attempt;
+        let is_sent = !attempt.has(&Nature::LeavesWill);
+        let Some((_, to)) = attempt.message.as_ref().filter(|_| is_sent) else {
             return Vec::new();
         };
-        let may_send = |party: &Party| {
-            to.iter()
-                .all(|it| party.may(RightTo::Write, attempt.vhost, it))
-        };
-        if attempt.has(&Nature::LeavesWill) || !may_send(step.actor) {
-            return Vec::new();
-        }
+        let may_write = |party: &Party, to: &Named| party.may(RightTo::Write, attempt.vhost, to);
+        let permitted = to.iter().filter(|it| may_write(step.actor, it));
+        let topics = Vec::from_iter(permitted.filter_map(Named::topic));
         let is_due = |mark: &String| {
             let will = &self.messages[mark];
-            will.vhost == attempt.vhost && will.to == *to && may_send(&will.sender)
+            let is_preceded =
+                |to: &Named| topics.contains(&to.name()) && may_write(&will.sender, to);
+            will.vhost == attempt.vhost && will.to.iter().all(is_preceded)
         };
         let (due, left): (Vec<String>, Vec<String>) =
             self.left_wills.iter().cloned().partition(is_due);
