@@ -149,7 +149,9 @@ pub struct RightsJudge {
     sessions: BTreeMap<u32, sessions::OpenedSession>,
     /// The wills from before a restart that have not been due while their users had the right.
     left_wills: Vec<String>,
-    /// The same wills with the queues of their sessions, until the restart is judged.
+    /// Those that may have been due. A send can fail late, so the next one on their topic counts, too.
+    preceded_wills: Vec<String>,
+    /// The wills from before a restart with the queues of their sessions, until the restart is judged.
     will_sessions: Vec<(String, Named)>,
     violations: Vec<(RightsRule, String)>,
     /// The interfaces that have got a message of another user.

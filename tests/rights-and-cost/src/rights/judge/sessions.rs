@@ -198,9 +198,12 @@ impl RightsJudge {
                 |to: &Named| topics.contains(&to.name()) && may_write(&will.sender, to);
             will.vhost == attempt.vhost && will.to.iter().all(is_preceded)
         };
-        let (due, left): (Vec<String>, Vec<String>) =
+        let (mut due, left): (Vec<String>, Vec<String>) =
             self.left_wills.iter().cloned().partition(is_due);
+        let again = Vec::from_iter(self.preceded_wills.iter().filter(|it| is_due(it)).cloned());
         self.left_wills = left;
+        self.preceded_wills.extend(due.iter().cloned());
+        due.extend(again);
         for mark in &due {
             self.messages.get_mut(mark).expect("it was sent").routed_in = Rc::clone(step.after);
         }
