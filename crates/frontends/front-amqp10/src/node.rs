@@ -71,7 +71,7 @@ pub(crate) trait SourceNode {
         None
     }
 
-    /// Whether the user may not read a message. It is then settled without a transfer.
+    /// Whether the user may not read a message. It is then dropped, or ends the link.
     fn hides(
         &self,
         _delivery: &Delivery,

@@ -1,5 +1,6 @@
 //! The guard's decisions about destinations, in ActiveMQ's order and with its errors.
 
+use broker::id::QueueId;
 use broker::record::Record;
 use declarations::activemq::destination::{DestinationName, pattern, split_composite};
 use declarations::activemq::error::OpenwireError;
@@ -35,7 +36,7 @@ impl JmsRights<'_> {
                 && is_temporary_destination(place.kind, &place.name)
                 && temporary_owner(place, cx).flatten().is_some() =>
             {
-                self.0.entries_permit(action, &place.object())
+                self.0.entries_permit(action, &place.object(), cx)
             }
             _ => self.0.permits_jms(action, &place.object(), cx),
         };
@@ -51,8 +52,9 @@ impl JmsRights<'_> {
         action: Action,
         place: &DestinationName,
         what: &str,
+        cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
-        match self.0.entries_permit(action, &place.object()) {
+        match self.0.entries_permit(action, &place.object(), cx) {
             true => Ok(()),
             false => Err(self.unauthorized(what, place)),
         }
@@ -116,6 +118,24 @@ impl JmsRights<'_> {
             None => return false,
         };
         !self.may_receive(subscribed, &topic, cx)
+    }
+
+    /// Whether a hidden message of this subscription may be dropped. In that of another user, it must stay.
+    ///
+    /// # Errors
+    /// The consumer must end with this error.
+    pub fn check_dropping(&self, queue: QueueId, cx: &Context<'_>) -> Result<(), OpenwireError> {
+        let Some(spec) = cx.topology.queue_by_id(queue).map(|it| &it.spec) else {
+            return Ok(());
+        };
+        match (self.0.user(), &spec.declared_by) {
+            (Some(user), Some(owner)) if user.id() != owner => Err(OpenwireError::unauthorized(
+                user.name(),
+                "read a topic of another user's subscription",
+                &spec.name,
+            )),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -157,7 +157,7 @@ impl JmsState {
         }
         for place in places {
             if place.is_advisory() {
-                JmsRights(rights).check_entries(Action::Read, place, "read from")?;
+                JmsRights(rights).check_entries(Action::Read, place, "read from", cx)?;
             } else if !place.is_wildcard() {
                 self.authorize_first_use(place, rights, cx)?;
             }

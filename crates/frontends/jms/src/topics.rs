@@ -182,7 +182,7 @@ impl JmsState {
         if !rights.has_entries() || place.kind.is_temporary() || place.is_advisory() {
             return true;
         }
-        let may_create = || rights.entries_permit(Action::Configure, &place.object());
+        let may_create = || rights.entries_permit(Action::Configure, &place.object(), cx);
         match place.kind {
             DestinationKind::Queue => place.missing_queue(cx.names).is_none() || may_create(),
             // After a restart, only the settings and the durable subscriptions say which topics exist.

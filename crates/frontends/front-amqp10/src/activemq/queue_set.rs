@@ -14,7 +14,7 @@ use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::{DestinationName, pattern};
 use gateway::frontend::Context;
 use gateway::guard::{NEWS_BATCH, NEWS_MAX, SessionCommand};
-use jms::{ConsumerSources, is_followed};
+use jms::{ConsumerSources, JmsRights, is_followed};
 use openwire::DestinationKind;
 
 use super::source::with_policy;
@@ -174,13 +174,20 @@ impl LinkQueues {
         if turns.link.is_none() || turns.members.values().any(|member| member.queue == queue) {
             return Ok(());
         }
-        if !scope.client.rights.may_read_queue(queue, scope.cx) {
-            return match scope.client.rights.lacks_answers(scope.cx) {
+        let (rights, place) = (
+            &scope.client.rights,
+            DestinationName::new(DestinationKind::Queue, name),
+        );
+        if !rights.may_read_queue(queue, scope.cx) {
+            let is_named = self.followed.iter().any(|it| it.as_str() == name);
+            return match rights.lacks_answers(scope.cx) {
                 true => Err(jms::undecided(name).into()),
+                false if is_named => {
+                    Err(JmsRights(rights).unauthorized("read from", &place).into())
+                }
                 false => Ok(()),
             };
         }
-        let place = DestinationName::new(DestinationKind::Queue, name);
         turns.add(
             queue,
             with_policy(self.options.clone(), &place, scope),

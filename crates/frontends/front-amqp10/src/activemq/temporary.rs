@@ -62,7 +62,7 @@ fn prepare(
     place: &DestinationName,
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<Option<TopologyChange>, Amqp10Error> {
-    JmsRights(&scope.client.rights).check_entries(Action::Configure, place, "create")?;
+    JmsRights(&scope.client.rights).check_entries(Action::Configure, place, "create", scope.cx)?;
     let (session, user) = (scope.client.session, scope.client.user_id());
     let temporaries = &mut scope.shared.jms.state().temporaries;
     Ok(temporaries.prepare(session, &user, place, scope.cx)?)

@@ -8,6 +8,7 @@ use broker::event::Delivery;
 use broker::limits_met::Limit;
 use broker::topology::QueueType;
 use formats::amqp10::delivery::{self, Amqp10Delivery};
+use jms::JmsRights;
 use openwire::DestinationKind;
 
 use super::OutgoingLink;
@@ -40,6 +41,12 @@ impl Amqp10Session {
             .take()
             .or_else(|| record.envelope.annotations.map(Arc::from));
         if link.node.hides(delivery, &record, scope) {
+            let rights = JmsRights(&scope.client.rights);
+            if let Err(error) = rights.check_dropping(delivery.queue, scope.cx) {
+                let position = Positions::One(delivery.position);
+                scope.settle(delivery.queue, position, DeliveryOutcome::ReleaseUntouched);
+                return self.fail_link(handle, &error.into(), scope);
+            }
             self.stale_credit.push(handle);
             return scope.client.accepted.add(delivery.queue, delivery.position);
         }

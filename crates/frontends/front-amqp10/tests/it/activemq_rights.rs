@@ -1,14 +1,31 @@
 //! Rights in ActiveMQ's dialect.
 
-use amqp10::{Attach, Source, TerminusDurability};
+use amqp10::{Attach, Begin, Open, Performative, Source, TerminusDurability};
 use broker::topology::{Action, PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec};
 use gateway::access::RightsDecision;
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::ActivemqSettings;
-use testbed::amqp10_client::{counts, credit, receiver};
+use testbed::amqp10_client::{Amqp10Peer, counts, credit, receiver};
+use testbed::harness::GatewayHarness;
 use testbed::harness_backend::{BackendPace, HarnessBackend};
 
 use crate::activemq::{client, detach, jms_node, send, subscriber};
+
+/// `guest` may do everything, but read only these topics.
+fn limit_topics(node: &mut GatewayHarness, read: &str) {
+    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: ".*".into(),
+        write: ".*".into(),
+        read: ".*".into(),
+        ..PermissionSpec::new("guest")
+    }));
+    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        read: read.into(),
+        write: ".*".into(),
+        ..TopicPermissionSpec::new("guest", "amq.topic")
+    }));
+}
 
 #[test]
 fn the_authorization_of_activemq_applies() {
@@ -68,18 +85,7 @@ fn a_wildcard_gets_a_queue_that_was_created_during_an_outage_of_its_backend() {
 #[test]
 fn a_wildcard_withholds_the_topics_that_its_user_may_not_read() {
     let node = &mut jms_node(ActivemqSettings::default());
-    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    node.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: ".*".into(),
-        write: ".*".into(),
-        read: ".*".into(),
-        ..PermissionSpec::new("guest")
-    }));
-    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
-        read: "^(?!news.secret)".into(),
-        write: ".*".into(),
-        ..TopicPermissionSpec::new("guest", "amq.topic")
-    }));
+    limit_topics(node, "^(?!news.secret)");
     let mut producer = client(node, "p");
     for topic in ["topic://news.*", "topic://news.#", "topic://#"] {
         let mut peer = client(node, topic);
@@ -94,13 +100,7 @@ fn a_wildcard_withholds_the_topics_that_its_user_may_not_read() {
 #[test]
 fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
     let node = &mut jms_node(ActivemqSettings::default());
-    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    node.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: ".*".into(),
-        write: ".*".into(),
-        read: ".*".into(),
-        ..PermissionSpec::new("guest")
-    }));
+    limit_topics(node, ".*");
     let mut peer = client(node, "id");
     let durable = |topic| Source {
         address: Some(topic),
@@ -111,11 +111,7 @@ fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
         peer.attach(node, subscriber(1, name, durable(topic)));
         detach(&mut peer, node, 1, false);
     }
-    node.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
-        read: "^open".into(),
-        write: ".*".into(),
-        ..TopicPermissionSpec::new("guest", "amq.topic")
-    }));
+    limit_topics(node, "^open");
     let by_name = |handle, name| Attach {
         source: None,
         ..subscriber(handle, name, Source::default())
@@ -124,5 +120,76 @@ fn the_name_of_a_subscription_opens_no_topic_that_its_user_may_not_read() {
     assert_eq!(
         peer.attach(node, by_name(2, "b")),
         "attach 2 null; detach 2 amqp:unauthorized-access"
+    );
+}
+
+#[test]
+fn a_forbidden_topic_in_the_subscription_of_another_user_ends_the_link_and_stays() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let source = Source {
+        address: Some("topic://news.*"),
+        durable: TerminusDurability::UnsettledState,
+        ..Source::default()
+    };
+    let mut owner = Amqp10Peer::connect(node);
+    let open = Open {
+        container_id: "id",
+        ..Open::default()
+    };
+    owner.log_in(node, "admin", "admin", open);
+    owner.send(node, Performative::Begin(Begin::default()));
+    assert_eq!(owner.attach(node, subscriber(1, "all", source)), "attach 1");
+    owner.send(node, Performative::Close(amqp10::Close::default()));
+    limit_topics(node, "^(?!news.secret)");
+    let mut peer = client(node, "id");
+    send(&mut peer, node, "topic://news.secret", "hidden");
+    assert_eq!(peer.attach(node, subscriber(1, "all", source)), "attach 1");
+    assert_eq!(
+        peer.flow(node, credit(1, 0, 5)),
+        "detach 1 amqp:unauthorized-access"
+    );
+    assert_eq!(counts(node, "amq.sub.id.all"), (1, 0));
+}
+
+#[test]
+fn a_connection_gains_and_loses_the_groups_of_its_user() {
+    let entries = [Action::Configure, Action::Write].map(|action| AuthorizationEntry {
+        places: AuthorizedPlaces::Queues(">".into()),
+        action,
+        tags: ["group:shop".to_owned()].into(),
+    });
+    let node = &mut jms_node(ActivemqSettings {
+        authorization: Some(entries.into()),
+        ..ActivemqSettings::default()
+    });
+    let mut peer = client(node, "");
+    limit_topics(node, ".*");
+    for (tags, outcome) in [
+        (vec![], "unauthorized-access"),
+        (vec!["group:shop".into()], "accepted"),
+        (vec![], "unauthorized-access"),
+    ] {
+        let user = UserSpec::created("guest");
+        node.change(TopologyChange::SetUser(UserSpec { tags, ..user }));
+        let answer = send(&mut peer, node, "q", "m");
+        assert!(answer.ends_with(outcome), "{answer}");
+    }
+}
+
+#[test]
+fn a_link_ends_if_one_of_its_queues_returns_after_its_right_is_gone() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    assert_eq!(peer.attach(node, receiver(1, "a,b")), "attach 1");
+    node.change(TopologyChange::DeleteQueue { name: "b".into() });
+    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
+    node.change(TopologyChange::SetPermission(PermissionSpec {
+        write: ".*".into(),
+        ..PermissionSpec::new("guest")
+    }));
+    let answer = send(&mut peer, node, "b", "m");
+    assert!(
+        answer.contains("detach 1 amqp:unauthorized-access"),
+        "{answer}"
     );
 }

@@ -157,7 +157,9 @@ impl OpenwireConnection {
         if self.forwarder.is_some() && !self.consumers.expects(delivery.consumer) {
             return self.with_forwarder(scope, |it, _, scope| it.deliver(delivery, scope));
         }
-        self.consumers.deliver(delivery, scope);
+        if !(scope.client.rights().filters_topics(scope.cx) && self.withhold(delivery, scope)) {
+            self.consumers.deliver(delivery, scope);
+        }
     }
 
     /// A pull has ended, with or without a message.

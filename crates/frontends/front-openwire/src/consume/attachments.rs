@@ -1,7 +1,8 @@
 //! The queues that a consumer is attached to, and how its window is divided among them.
 //!
 //! With one queue, the broker has the whole window as credit. Several queues share the window: each
-//! reports when it has messages, and these are fetched as far as there is room.
+//! reports when it has messages, and these are fetched as far as there is room. A browser gets them one
+//! queue after the other.
 
 use broker::command_batch::{AckMode, Credit};
 use broker::id::{ConsumerId as Attached, QueueId};
@@ -16,6 +17,8 @@ pub(crate) struct QueueAttachments {
     followed: Vec<Pattern>,
     /// Whether several queues share the window.
     is_shared: bool,
+    /// A browser of several queues that is not told of their end yet.
+    is_browsing: bool,
 }
 
 /// A consumer's attachment to one queue.
@@ -28,6 +31,8 @@ pub(crate) struct QueueAttachment {
     credit: u32,
     /// The queue has messages to fetch.
     is_ready: bool,
+    /// A browser has got all its messages.
+    is_browsed: bool,
     /// Set if several queues share the window.
     _claim: Option<ShareClaim>,
 }
@@ -78,6 +83,7 @@ impl QueueAttachment {
             ack_mode,
             credit: 0,
             is_ready: false,
+            is_browsed: false,
             _claim: claim,
         }
     }
@@ -85,6 +91,23 @@ impl QueueAttachment {
     /// The queue has delivered a message.
     pub fn delivered(&mut self) {
         self.credit = self.credit.saturating_sub(1);
+    }
+
+    /// A topic has nothing to browse.
+    fn awaits_browser(&self) -> bool {
+        !self.is_browsed && matches!(self.source, AttachmentSource::Queue(_))
+    }
+
+    fn grant(&mut self, room: u32, mut send: impl FnMut(SessionCommand)) {
+        let credit = match room >= self.credit {
+            true => Credit::Add(room - self.credit),
+            false => Credit::Set(room),
+        };
+        if credit != Credit::Add(0) {
+            self.credit = room;
+            let consumer = self.attached;
+            send(SessionCommand::Credit { consumer, credit });
+        }
     }
 }
 
@@ -94,7 +117,30 @@ impl QueueAttachments {
             parts: Vec::new(),
             followed,
             is_shared,
+            is_browsing: false,
         }
+    }
+
+    /// For a browser of a wildcard or a composite. It gets no queue that is created later.
+    pub fn browsed_in_turn() -> QueueAttachments {
+        QueueAttachments {
+            is_browsing: true,
+            ..QueueAttachments::new(Vec::new(), true)
+        }
+    }
+
+    /// The browser has got all messages of this queue.
+    pub fn browsed(&mut self, attached: Attached) {
+        if let Some(part) = self.get_mut(attached) {
+            part.is_browsed = true;
+        }
+    }
+
+    /// Whether a browser of several queues has reached the end of the last. It says so once.
+    pub fn take_browse_end(&mut self) -> bool {
+        let has_ended = self.is_browsing && !self.parts.iter().any(QueueAttachment::awaits_browser);
+        self.is_browsing &= !has_ended;
+        has_ended
     }
 
     pub fn is_shared(&self) -> bool {
@@ -104,6 +150,11 @@ impl QueueAttachments {
     /// Whether the consumer attaches to this queue when it is created.
     pub fn follows(&self, name: &str) -> bool {
         self.followed.iter().any(|pattern| pattern.matches(name))
+    }
+
+    /// The same without a wildcard.
+    pub fn names(&self, name: &str) -> bool {
+        self.followed.iter().any(|pattern| pattern.as_str() == name)
     }
 
     pub fn follows_any(&self) -> bool {
@@ -122,6 +173,7 @@ impl QueueAttachments {
     /// Adds a queue and returns its first credit.
     pub fn add(&mut self, mut part: QueueAttachment, room: u32) -> Credit {
         let credit = match self.is_shared {
+            true if self.is_browsing => Credit::Set(0),
             true => Credit::None,
             false => {
                 part.credit = room;
@@ -163,20 +215,12 @@ impl QueueAttachments {
 
     /// Grants the broker credit for the free part of the window.
     pub fn grant(&mut self, room: u32, mut send: impl FnMut(SessionCommand)) {
-        if self.is_shared {
+        if !self.is_shared {
+            (self.parts.iter_mut()).for_each(|part| part.grant(room, &mut send));
+        } else if !self.is_browsing {
             self.fetch(room, send);
-            return;
-        }
-        for part in &mut self.parts {
-            let credit = match room >= part.credit {
-                true => Credit::Add(room - part.credit),
-                false => Credit::Set(room),
-            };
-            if credit != Credit::Add(0) {
-                part.credit = room;
-                let consumer = part.attached;
-                send(SessionCommand::Credit { consumer, credit });
-            }
+        } else if let Some(part) = self.parts.iter_mut().find(|part| part.awaits_browser()) {
+            part.grant(room, send);
         }
     }
 

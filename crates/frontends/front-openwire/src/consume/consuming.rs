@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use broker::command_batch::{AckMode, ConsumerOptions, StreamStart};
 use broker::id::{ConsumerId as Attached, QueueId};
+use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use gateway::guard::SessionCommand;
 use jms::ConsumerKey;
-use openwire::BaseCommand;
+use openwire::{BaseCommand, DestinationKind};
 
 use super::attachments::{AttachmentSource, QueueAttachment};
 use super::consumer::OpenwireConsumer;
@@ -110,6 +111,10 @@ impl OpenwireConsumers {
         if !scope.client.rights().may_read_queue(queue, scope.cx) {
             if scope.client.rights().lacks_answers(scope.cx) {
                 self.report_missed(key, name, jms::undecided(name), scope);
+            } else if consumer.attachments.names(name) {
+                let place = DestinationName::new(DestinationKind::Queue, name);
+                let failure = scope.client.jms_rights().unauthorized("read from", &place);
+                self.report_missed(key, name, failure, scope);
             }
             return;
         }
@@ -121,7 +126,7 @@ impl OpenwireConsumers {
         }
     }
 
-    /// A limit keeps a consumer from a new queue. It keeps its other queues. Its client and the log are told once.
+    /// A limit or a lost right keeps a consumer from a new queue. It keeps its other queues. Its client and the log are told once.
     fn report_missed(
         &mut self,
         key: ConsumerKey,
@@ -157,9 +162,15 @@ impl OpenwireConsumers {
 
     /// A browser has got all messages of its queue.
     pub fn browse_ended(&mut self, attached: Attached, scope: &mut OpenwireScope<'_, '_>) {
-        match self.key_of(attached) {
-            Some(key) => self.dispatch_nothing(key, scope),
-            None => self.browser_finished(attached, scope),
+        let Some(key) = self.key_of(attached) else {
+            return self.browser_finished(attached, scope);
+        };
+        match self.get_mut(key).filter(|it| it.attachments.is_shared()) {
+            Some(consumer) => {
+                consumer.attachments.browsed(attached);
+                self.touch(key);
+            }
+            None => self.dispatch_nothing(key, scope),
         }
     }
 

@@ -40,9 +40,6 @@ impl OpenwireConsumers {
             // The consumer was closed while the message was in flight.
             return settle_delivery(delivery, DeliveryOutcome::ReleaseUntouched, scope);
         };
-        if scope.client.rights().filters_topics(scope.cx) && consumer.withhold(delivery, scope) {
-            return self.touch(key);
-        }
         let sequence = scope.shared.sequence.next();
         let (id, expires) = match consumer.write(delivery, sequence, scope) {
             Ok(written) => written,

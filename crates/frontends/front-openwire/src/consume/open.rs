@@ -157,13 +157,17 @@ impl OpenwireConsumers {
         // After a failover, the client may name messages of its earlier connection.
         let has_earlier = scope.client.info().failover_reconnect;
         let earlier = has_earlier.then(|| EarlierCopies::new(scope.shared.sequence.last()));
+        let attachments = match info.browser && wanted.shares_window() {
+            true => QueueAttachments::browsed_in_turn(),
+            false => QueueAttachments::new(followed.collect(), wanted.shares_window()),
+        };
         let consumer = OpenwireConsumer {
             window: PrefetchWindow::new(info.prefetch_size),
             dispatched: DispatchedMessages::new(holds && !info.browser, earlier),
             receives_advisories: !wanted.advisories.is_empty(),
             id,
             info: Box::new(info),
-            attachments: QueueAttachments::new(followed.collect(), wanted.shares_window()),
+            attachments,
             filter,
             touched: false,
             opening: Some(PendingConsumer::new(base)),

@@ -93,6 +93,9 @@ impl OpenwireConsumers {
             consumer
                 .attachments
                 .grant(room, |command| scope.push(command));
+            if consumer.opening.is_none() && consumer.attachments.take_browse_end() {
+                self.dispatch_nothing(key, scope);
+            }
             if scope.jms.policy_steps.delivering {
                 self.advise_consumed(key, ConsumedOrder::OfDispatch, scope);
             }

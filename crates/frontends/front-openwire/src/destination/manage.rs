@@ -65,10 +65,12 @@ fn add_destination(
             consumers.register_topic(&place, scope);
         }
         DestinationKind::TempQueue | DestinationKind::TempTopic => {
-            scope
-                .client
-                .jms_rights()
-                .check_entries(Action::Configure, &place, "create")?;
+            scope.client.jms_rights().check_entries(
+                Action::Configure,
+                &place,
+                "create",
+                scope.cx,
+            )?;
             let (temporaries, user) = (&scope.jms.temporaries, scope.client.user());
             if let Some(creation) = temporaries.prepare(session, &user, &place, scope.cx)? {
                 return scope.change_topology(creation);

@@ -42,10 +42,12 @@ impl OpenwireSessions {
             let destination = info.destination.as_ref();
             let parts = destination.and_then(|named| split_composite(named).ok());
             for place in parts.iter().flat_map(|(places, _)| places) {
-                scope
-                    .client
-                    .jms_rights()
-                    .check_entries(Action::Write, place, "write to")?;
+                scope.client.jms_rights().check_entries(
+                    Action::Write,
+                    place,
+                    "write to",
+                    scope.cx,
+                )?;
                 scope.authorize_first_use(place)?;
             }
             let place = destination.and_then(|named| single(named).ok());

@@ -109,6 +109,11 @@ impl StompOutput {
         self.subscriptions.automatic.contains(&number)
     }
 
+    /// The server has closed the consumer with this number.
+    pub fn forget_subscription(&mut self, number: i64) {
+        self.subscriptions.remove(number);
+    }
+
     /// An estimate for the account of memory.
     pub fn state_bytes(&self) -> usize {
         size_of_val(self) + self.subscriptions.state_bytes() + self.temporaries.state_bytes()

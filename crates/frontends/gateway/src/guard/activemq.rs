@@ -41,6 +41,8 @@ pub(super) struct ActivemqRights {
     entries: Arc<[AuthorizationEntry]>,
     /// The last permitted destination of a send, and whether it is a queue, so that a message costs no search.
     written: RefCell<Option<(Box<str>, bool)>>,
+    /// The tags that a stored user has now. They replace those of its login.
+    stored_tags: RefCell<Option<Vec<Arc<str>>>>,
 }
 
 impl ActivemqRights {
@@ -48,12 +50,14 @@ impl ActivemqRights {
         ActivemqRights {
             entries,
             written: RefCell::default(),
+            stored_tags: RefCell::default(),
         }
     }
 
-    /// The user may have other tags from now on.
-    pub fn forget_decisions(&self) {
+    /// The user may have other tags from now on. `None`: those of its login count.
+    pub fn set_stored_tags(&self, tags: Option<&[Arc<str>]>) {
         self.written.take();
+        self.stored_tags.replace(tags.map(<[_]>::to_vec));
     }
 
     pub fn permit(&self, user: &User, action: Action, object: &JmsObject<'_>) -> bool {
@@ -100,7 +104,11 @@ impl ActivemqRights {
     }
 
     fn granted(&self, user: &User, action: Action) -> impl Iterator<Item = &AuthorizedPlaces> {
-        let has = |tag: &String| tag == EVERYBODY || user.tags.iter().any(|own| **own == **tag);
+        let has_tag = |tag: &str| match &*self.stored_tags.borrow() {
+            Some(tags) => tags.iter().any(|own| **own == *tag),
+            None => user.has_tag(tag),
+        };
+        let has = move |tag: &String| tag == EVERYBODY || has_tag(tag);
         let entries = self.entries.iter();
         let entries =
             entries.filter(move |entry| entry.action == action && entry.tags.iter().any(has));

@@ -124,6 +124,6 @@ impl Rights {
         let mut wildcards = [JmsObject::Queue(">"), JmsObject::Topic(">")].into_iter();
         has_every_name
             && (action == Action::Configure || !self.has_topic_permissions(cx))
-            && wildcards.all(|all| self.entries_permit(action, &all))
+            && wildcards.all(|all| self.entries_permit(action, &all, cx))
     }
 }

@@ -246,7 +246,7 @@ impl Rights {
         // Otherwise a sender could take the name of a later subscription.
         let may_create = SubscriptionQueue::of(name).is_none()
             && MqttQueue::of(name).is_none()
-            && self.entries_permit(Action::Configure, &JmsObject::Queue(name));
+            && self.entries_permit(Action::Configure, &JmsObject::Queue(name), cx);
         match may_create {
             true => self.check_any(resource, cx),
             false => Err(self.lacks(Action::Configure, resource)),

@@ -25,8 +25,8 @@ impl Rights {
 
     /// What ActiveMQ's authorization alone says. It is asked earlier than the permission, as in ActiveMQ, and also
     /// about advisory topics.
-    pub fn entries_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
-        match (self.entries(), self.user()) {
+    pub fn entries_permit(&self, action: Action, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
+        match (self.current_entries(cx), self.user()) {
             (Some(entries), Some(user)) => entries.permit(user, action, object),
             _ => true,
         }
@@ -104,7 +104,7 @@ impl Rights {
                 (Resource::Address(name), address.map(|it| it.spec.owner))
             }
             JmsObject::Queue(_) | JmsObject::Topic(_) | JmsObject::Exchange { .. } => {
-                return self.own_rules_permit(action, object)
+                return self.own_rules_permit(action, object, cx)
                     && (self.is_connector() || self.jms_permission_permits(action, object, cx));
             }
         };
@@ -112,7 +112,7 @@ impl Rights {
         let owner = owner.unwrap_or(Some(self.session));
         match self.temporary_waiver(resource.name(), owner) {
             Some(Waiver::TemporaryDestination { is_own }) if is_own || action == Action::Write => {
-                self.is_entitled(cx) && self.own_rules_permit(action, object)
+                self.is_entitled(cx) && self.own_rules_permit(action, object, cx)
             }
             Some(_) | None => !self.has_entries() && self.permission_permits(action, resource, cx),
         }
@@ -127,13 +127,13 @@ impl Rights {
         matches!(self.rules, ProtocolRules::Connector(_))
     }
 
-    fn own_rules_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
+    fn own_rules_permit(&self, action: Action, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
         match &self.rules {
             ProtocolRules::Connector(lists) => lists(object),
             ProtocolRules::Amqp
             | ProtocolRules::Jms(_)
             | ProtocolRules::Mqtt(_)
-            | ProtocolRules::Rocketmq { .. } => self.entries_permit(action, object),
+            | ProtocolRules::Rocketmq { .. } => self.entries_permit(action, object, cx),
         }
     }
 

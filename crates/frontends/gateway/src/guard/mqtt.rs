@@ -197,7 +197,7 @@ impl Rights {
         cx: &Context<'_>,
     ) -> bool {
         self.mqtt_identity().is_ok_and(|identity| {
-            self.entries_permit(Action::Read, &JmsObject::Topic(key))
+            self.entries_permit(Action::Read, &JmsObject::Topic(key), cx)
                 && self.may_receive_from(&identity.exchange, keys, key, cx)
         })
     }
@@ -331,7 +331,7 @@ impl Rights {
     ) -> Result<(), Forbidden> {
         self.check(action, Resource::Address(exchange), cx)?;
         self.check_key(action, exchange, key, cx)?;
-        if self.entries_permit(action, &JmsObject::Topic(key)) {
+        if self.entries_permit(action, &JmsObject::Topic(key), cx) {
             return Ok(());
         }
         let (address, key) = (exchange.into(), key.into());

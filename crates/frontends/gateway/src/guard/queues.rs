@@ -189,7 +189,7 @@ impl Rights {
             || self.is_connector() || topics().all(|it| self.permits_jms(Action::Read, &it, cx));
         let may_configure = || {
             self.permission_permits(Action::Configure, Resource::Queue(&queue.spec.name), cx)
-                && topics().all(|it| self.entries_permit(Action::Configure, &it))
+                && topics().all(|it| self.entries_permit(Action::Configure, &it, cx))
         };
         let may_decide = match &queue.spec.declared_by {
             Some(owner) => {

@@ -128,9 +128,6 @@ impl Rights {
         if !self.user().is_some_and(is_same) {
             return false;
         }
-        if let Some(entries) = self.entries() {
-            entries.forget_decisions();
-        }
         self.set_user(Some(user));
         true
     }
@@ -357,6 +354,13 @@ impl Rights {
         (matched.as_ref().and_then(|it| it.grants.as_ref())).is_some_and(ask)
     }
 
+    /// ActiveMQ's authorization with the groups that the user has now.
+    pub(super) fn current_entries(&self, cx: &Context<'_>) -> Option<&ActivemqRights> {
+        let entries = self.entries()?;
+        self.summary(cx);
+        Some(entries)
+    }
+
     #[inline]
     fn summary(&self, cx: &Context<'_>) -> AccessSummary {
         let basis = Some((cx.names.namespace(), cx.topology.access_version()));
@@ -395,6 +399,11 @@ impl Rights {
                 ..AccessSummary::default()
             },
         };
+        if let Some(entries) = self.entries() {
+            let stored = user.filter(|it| it.kind == UserKind::Stored && it.backend().is_none());
+            let spec = stored.and_then(|user| cx.topology.user(user.id()));
+            entries.set_stored_tags(spec.map(|spec| &*spec.tags));
+        }
         let has_own_rules = self.has_entries() || self.is_connector();
         summary.basis = basis;
         summary.is_unrestricted =

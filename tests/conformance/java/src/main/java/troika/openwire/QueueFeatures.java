@@ -17,6 +17,7 @@ public final class QueueFeatures {
           selectors(s);
           answers(s);
           browser(s);
+          browserOfSeveral(s);
           prefetch(s);
           largerThanWindow(s);
           expiry(s);
@@ -105,6 +106,24 @@ public final class QueueFeatures {
     s.equal(List.of("a", "b", "c"), Jms.take(consumer, 3), "still there");
     c.close();
     s.ok("browser");
+  }
+
+  static void browserOfSeveral(Scenario s) throws Exception {
+    ActiveMQConnection c = Jms.open(s);
+    Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
+    String name = s.name("several");
+    Jms.send(session, session.createProducer(session.createQueue(name + ".1")), "a", "b", "c");
+    Jms.send(session, session.createProducer(session.createQueue(name + ".2")), "d", "e");
+    for (String queues : List.of(name + ".*", name + ".1," + name + ".2", name + ".>?consumer.prefetchSize=2")) {
+      List<String> seen = new ArrayList<>();
+      QueueBrowser browser = session.createBrowser(session.createQueue(queues));
+      for (Object m : Collections.list(browser.getEnumeration())) seen.add(Jms.text((Message) m));
+      browser.close();
+      Collections.sort(seen);
+      s.equal(List.of("a", "b", "c", "d", "e"), seen, queues);
+    }
+    c.close();
+    s.ok("browser of several queues");
   }
 
   static void prefetch(Scenario s) throws Exception {
