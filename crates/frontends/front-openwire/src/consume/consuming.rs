@@ -126,7 +126,8 @@ impl OpenwireConsumers {
         }
     }
 
-    /// A limit or a lost right keeps a consumer from a new queue. It keeps its other queues. Its client and the log are told once.
+    /// A limit or a lost right keeps a consumer from a new queue. It keeps its other queues. Its client and the log
+    /// are told once.
     fn report_missed(
         &mut self,
         key: ConsumerKey,
