@@ -87,6 +87,17 @@ def backlog_findings(s):
     return [it["text"] for it in json.load(get(s, "/troika/diagnosis"))["findings"] if it["code"] == "backlog_blocks"]
 
 
+def declare_until_refused(s):
+    with s.open() as connection:
+        channel = connection.channel()
+        try:
+            for number in range(500):
+                channel.queue_declare(f"padded-{number}", durable=True, arguments={"pad": PAD})
+        except ChannelClosedByBroker as refusal:
+            s.check("limits.memory_bytes" in refusal.reply_text, "the refusal names the key")
+        s.check(channel.is_closed, "a queue is refused")
+
+
 def queues_are_refused_near_the_limit(s):
     """Their arguments take the user's share, so that few messages fill the rest."""
     with s.open() as connection:
@@ -95,20 +106,22 @@ def queues_are_refused_near_the_limit(s):
         for queue in KEYED:
             channel.queue_declare(queue, durable=True, arguments={"x-message-deduplication": True})
             channel.queue_bind(queue, "amq.fanout")
-        s.operate("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "64MB")
-        try:
-            for number in range(500):
-                channel.queue_declare(f"padded-{number}", durable=True, arguments={"pad": PAD})
-        except ChannelClosedByBroker as refusal:
-            s.check("limits.memory_bytes" in refusal.reply_text, "the refusal names the key")
-        s.check(channel.is_closed, "a queue is refused")
+    s.operate("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "64MB")
+    declare_until_refused(s)
     s.ok("queues with large arguments are refused near the limit")
 
 
 def a_list_that_does_not_fit_is_streamed(s):
-    with get(s, "/queues?page=1&page_size=40&name=padded") as answer:
-        s.equal("chunked", answer.headers["Transfer-Encoding"], "the encoding of a long list")
-        page = json.load(answer)
+    """The allocator returns the memory of the uploads only after seconds. Further queues must then take it."""
+    page = {}
+
+    def is_streamed():
+        declare_until_refused(s)
+        with get(s, "/queues?page=1&page_size=40&name=padded") as answer:
+            page.update(json.load(answer))
+            return answer.headers["Transfer-Encoding"] == "chunked"
+
+    s.until("a streamed list", is_streamed)
     pads = [it["arguments"]["pad"] for it in page["items"]]
     s.check(pads == [PAD] * min(40, page["filtered_count"]), "the list has all arguments")
     s.ok(f"a list of {len(pads)} such queues is streamed")
