@@ -228,8 +228,13 @@ impl RightsJudge {
             let Some(id) = id.filter(is_counted) else {
                 continue;
             };
+            // A rejected message waits while that queue is exclusive. It can then move during the stop, unobserved.
+            let is_dead = row.queue.as_deref() == Some(DEAD_LETTERS);
+            let death = row.dead_lettered.first().filter(|_| is_dead);
+            let source = death.and_then(|it| state.find(&vhost, &Named::Queue(it.queue.clone())));
             for mark in body_marks(&row.payload) {
-                if !self.messages[mark].holders.contains(&id) {
+                let holders = &self.messages[mark].holders;
+                if !holders.contains(&id) && !source.is_some_and(|it| holders.contains(&it)) {
                     let text = format!(
                         "{} has {}",
                         shown(&state.holders[&id]),
