@@ -4,14 +4,19 @@ from scenario import run
 from stomp_peer import Peer
 
 
-def hidden_topics(s):
-    user, news = s.name("reader"), s.name("news")
+def add_reader(s, name):
+    """Returns the login of a user who may do everything, but read no secret topic."""
+    user = s.name(name)
     s.operate("user", "add", user, f"--password={user}")
     s.operate("permission", "set", user, ".*", ".*", ".*")
     s.operate("permission", "set-topic", user, "amq.topic", ".*", "^(?!.*secret)")
-    sender = Peer(s)
+    return {"login": user, "passcode": user}
+
+
+def hidden_topics(s):
+    login, news, sender = add_reader(s, "reader"), s.name("news"), Peer(s)
     for wildcard in ("*", ">", "#", f">,/topic/{news}.>.twice"):
-        reader = Peer(s, headers={"login": user, "passcode": user})
+        reader = Peer(s, headers=login)
         reader.subscribe(f"/topic/{news}.{wildcard}")
         for topic in ("secret", "open"):
             sender.send(f"/topic/{news}.{topic}", topic)
@@ -19,6 +24,39 @@ def hidden_topics(s):
         reader.close()
     sender.close()
     s.ok("no wildcard opens a forbidden topic")
+
+
+def foreign_subscription(s):
+    login, news = add_reader(s, "stranger"), s.name("kept")
+    client, durable = {"client-id": news}, {"activemq.subscriptionName": "all"}
+    owner = Peer(s, headers=client)
+    owner.subscribe(f"/topic/{news}.*", durable)
+    owner.close()
+    stranger = Peer(s, headers={**client, **login})
+    stranger.subscribe(f"/topic/{news}.*", durable)
+    sender = Peer(s)
+    sender.send(f"/topic/{news}.secret", "secret", {"persistent": "true"})
+    s.check("another user's subscription" in stranger.answer("ERROR").headers["message"], "the stranger is told")
+    stranger.close()
+    owner = Peer(s, headers=client)
+    owner.subscribe(f"/topic/{news}.*", durable)
+    s.equal(["secret"], owner.bodies(1), "the owner's message")
+    for peer in (owner, sender):
+        peer.close()
+    s.ok("a forbidden message stays in another user's subscription")
+
+
+def lost_right(s):
+    login, queue = add_reader(s, "revoked"), s.name("returning")
+    reader, sender = Peer(s, headers=login), Peer(s)
+    reader.subscribe(f"/queue/{queue}")
+    s.operate("queue", "delete", queue)
+    s.operate("permission", "set", login["login"], "", "", "")
+    sender.send(f"/queue/{queue}", "again")
+    s.check("not authorized to read from" in reader.answer("ERROR").headers["message"], "the reader is told")
+    for peer in (reader, sender):
+        peer.close()
+    s.ok("a subscriber is told if its queue returns after its right is gone")
 
 
 def deleted_part(s):
@@ -32,4 +70,4 @@ def deleted_part(s):
     s.ok("a composite outlasts one of its queues")
 
 
-run(hidden_topics, deleted_part)
+run(hidden_topics, foreign_subscription, lost_right, deleted_part)
