@@ -1,15 +1,17 @@
 """stomp.py in ActiveMQ's dialect, while an operator limits its topics and deletes its queues."""
 
+import re
+
 from scenario import run
 from stomp_peer import Peer
 
 
-def add_reader(s, name):
-    """Returns the login of a user who may do everything, but read no secret topic."""
+def add_reader(s, name, topics="^(?!.*secret)"):
+    """Returns the login of a user who may do everything, but read only these topics."""
     user = s.name(name)
     s.operate("user", "add", user, f"--password={user}")
     s.operate("permission", "set", user, ".*", ".*", ".*")
-    s.operate("permission", "set-topic", user, "amq.topic", ".*", "^(?!.*secret)")
+    s.operate("permission", "set-topic", user, "amq.topic", ".*", topics)
     return {"login": user, "passcode": user}
 
 
@@ -24,6 +26,26 @@ def hidden_topics(s):
         reader.close()
     sender.close()
     s.ok("no wildcard opens a forbidden topic")
+
+
+def excluded_words(s):
+    sender = Peer(s)
+    for number, (word, wanted) in enumerate([
+        (r"(?!\w*[a-z])", ["7"]),
+        (r"[^a-z]+$", ["7"]),
+        (r"(?![a-z%])", ["7"]),
+        (r"[!-9]$", ["7"]),
+        (r"#$", ["secret", "7"]),
+    ]):
+        news = s.name(f"words{number}")
+        reader = Peer(s, headers=add_reader(s, f"reader{number}", rf"{re.escape(news)}\.{word}"))
+        reader.subscribe(f"/topic/{news}.>")
+        for topic in ("secret", "7"):
+            sender.send(f"/topic/{news}.{topic}", topic)
+        s.equal(wanted, reader.bodies(len(wanted)), f"the topics that {word} permits")
+        reader.close()
+    sender.close()
+    s.ok("only a permission that names a wildcard opens all its topics")
 
 
 def foreign_subscription(s):
@@ -70,4 +92,4 @@ def deleted_part(s):
     s.ok("a composite outlasts one of its queues")
 
 
-run(hidden_topics, foreign_subscription, lost_right, deleted_part)
+run(hidden_topics, excluded_words, foreign_subscription, lost_right, deleted_part)

@@ -16,6 +16,10 @@ use crate::frontend::Context;
 /// The tags whose users see the connections of all users, as in RabbitMQ.
 const OBSERVER_TAGS: [&str; 2] = ["administrator", "monitoring"];
 
+/// A topic permission names a wildcard if it permits none of these words in its place. Otherwise, the wildcard has
+/// passed as any word, as any sign, or as a character that the pattern does not exclude.
+const WILDCARD_STAND_INS: [&str; 3] = ["x", "%", "\u{1}"];
+
 impl Rights {
     /// Whether RocketMQ's lists show a topic or group: any right for it is enough.
     pub fn may_list(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
@@ -100,7 +104,7 @@ impl Rights {
     /// Whether a subscriber with these binding keys may get a message of `topic`.
     ///
     /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message of a
-    /// wildcard then needs the right for its own topic, unless the permission is written for that wildcard itself.
+    /// wildcard then needs the right for its own topic, unless the permission names that wildcard.
     /// A backend that is asked has decided about the wildcard itself, as in RabbitMQ: a delivery cannot wait for it.
     pub fn may_receive(&self, keys: &[String], topic: &str, cx: &Context<'_>) -> bool {
         self.may_receive_from(TOPICS, keys.iter().map(String::as_str), topic, cx)
@@ -115,13 +119,16 @@ impl Rights {
     ) -> bool {
         let may_read = |key: &str| self.permits_key(Action::Read, address, key, cx);
         let is_granted_as_wildcard = |key: &str| {
-            let word = |word| match word {
-                "*" | Pattern::MANY => "x",
-                other => other,
+            let may_read_with = |stand_in: &str| {
+                let word = |word| match word {
+                    "*" | Pattern::MANY => stand_in,
+                    other => other,
+                };
+                may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
             };
             Pattern::new(key).matches(topic)
                 && may_read(key)
-                && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
+                && !WILDCARD_STAND_INS.into_iter().any(may_read_with)
         };
         self.is_asked()
             || may_read(topic)
