@@ -168,6 +168,19 @@ impl NodeMachine {
         self.write("clock", &format!("{days:+}d\n"))
     }
 
+    /// Fails if its server, which must be ready, would not notice [`Self::move_clock`].
+    pub fn check_clock(&self) -> Result<(), String> {
+        let id = self.server_id().ok_or("the server is not started")?;
+        let maps = PathBuf::from(format!("/proc/{id}/maps"));
+        let libraries = fs::read_to_string(&maps).map_err(at_path(&maps))?;
+        match libraries.contains("libfaketime") {
+            true => Ok(()),
+            false => {
+                Err("the clock of a static binary cannot be moved: use a release build".into())
+            }
+        }
+    }
+
     /// Replaces a file at once.
     fn write(&self, name: &str, text: &str) -> Result<(), String> {
         let (draft, path) = (self.dir.join("draft"), self.dir.join(name));

@@ -121,6 +121,7 @@ impl SoakPlan {
             SoakLayout::Cluster => cluster.configure_all("")?,
         }
         cluster.start_all()?;
+        cluster.nodes[0].check_clock()?;
         for topic in flows::FLOWS
             .iter()
             .filter(|it| it.program == flows::ROCKETMQ)
