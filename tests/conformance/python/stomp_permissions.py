@@ -48,6 +48,24 @@ def excluded_words(s):
     s.ok("only a permission that names a wildcard opens all its topics")
 
 
+def two_wildcards(s):
+    sender = Peer(s)
+    for number, (words, wanted) in enumerate([
+        (r"\*\.(?!secret)", ["secret.a", "a.a"]),
+        (r"(?!secret)[^.]+\.#$", ["a.secret", "a.a"]),
+        (r"\*\.#$", ["secret.a", "a.secret", "a.a"]),
+    ]):
+        news = s.name(f"pair{number}")
+        reader = Peer(s, headers=add_reader(s, f"second{number}", rf"{re.escape(news)}\.{words}"))
+        reader.subscribe(f"/topic/{news}.*.>")
+        for topic in ("secret.a", "a.secret", "a.a"):
+            sender.send(f"/topic/{news}.{topic}", topic)
+        s.equal(wanted, reader.bodies(len(wanted)), f"the topics that {words} permits")
+        reader.close()
+    sender.close()
+    s.ok("a named wildcard opens no other one")
+
+
 def foreign_subscription(s):
     login, news = add_reader(s, "stranger"), s.name("kept")
     client, durable = {"client-id": news}, {"activemq.subscriptionName": "all"}
@@ -92,4 +110,4 @@ def deleted_part(s):
     s.ok("a composite outlasts one of its queues")
 
 
-run(hidden_topics, excluded_words, foreign_subscription, lost_right, deleted_part)
+run(hidden_topics, excluded_words, two_wildcards, foreign_subscription, lost_right, deleted_part)

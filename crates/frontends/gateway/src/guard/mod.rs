@@ -36,6 +36,7 @@ mod jobs;
 mod known_decision;
 mod links;
 mod mqtt;
+mod named_wildcard;
 mod outside;
 mod parts;
 mod permit;

@@ -1,6 +1,6 @@
 //! What a user may learn from lists, advisories and deliveries that no command of its own has named.
 
-use broker::topology::{Pattern, RuledOperation};
+use broker::topology::RuledOperation;
 use declarations::activemq::names::TOPICS;
 use declarations::activemq::object::JmsObject;
 use declarations::activemq::wildcard;
@@ -8,17 +8,13 @@ use declarations::forbidden::Forbidden;
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
 
-use super::Rights;
 use super::rights::ProtocolRules;
+use super::{Rights, named_wildcard};
 use crate::access::Action;
 use crate::frontend::Context;
 
 /// The tags whose users see the connections of all users, as in RabbitMQ.
 const OBSERVER_TAGS: [&str; 2] = ["administrator", "monitoring"];
-
-/// A topic permission names a wildcard if it permits none of these words in its place. Otherwise, the wildcard has
-/// passed as any word, as any sign, or as a character that the pattern does not exclude.
-const WILDCARD_STAND_INS: [&str; 3] = ["x", "%", "\u{1}"];
 
 impl Rights {
     /// Whether RocketMQ's lists show a topic or group: any right for it is enough.
@@ -118,21 +114,9 @@ impl Rights {
         cx: &Context<'_>,
     ) -> bool {
         let may_read = |key: &str| self.permits_key(Action::Read, address, key, cx);
-        let is_granted_as_wildcard = |key: &str| {
-            let may_read_with = |stand_in: &str| {
-                let word = |word| match word {
-                    "*" | Pattern::MANY => stand_in,
-                    other => other,
-                };
-                may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
-            };
-            Pattern::new(key).matches(topic)
-                && may_read(key)
-                && !WILDCARD_STAND_INS.into_iter().any(may_read_with)
-        };
         self.is_asked()
             || may_read(topic)
-            || keys.any(|key| key == topic || is_granted_as_wildcard(key))
+            || keys.any(|key| key == topic || named_wildcard::opens(key, topic, may_read))
     }
 
     /// Whether [`Rights::may_receive`] can refuse a message.
