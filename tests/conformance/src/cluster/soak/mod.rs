@@ -121,13 +121,14 @@ impl SoakPlan {
             SoakLayout::Cluster => cluster.configure_all("")?,
         }
         cluster.start_all()?;
-        cluster.nodes[0].check_clock()?;
         for topic in flows::FLOWS
             .iter()
             .filter(|it| it.program == flows::ROCKETMQ)
         {
             cluster.operate(&["topic", "declare", topic.name, "--queues", "1"])?;
         }
-        Ok(())
+        // Only the leader is known to be ready.
+        let leader = cluster.wait_for_leader()?;
+        cluster.nodes[leader].check_clock()
     }
 }
