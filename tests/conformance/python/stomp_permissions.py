@@ -35,7 +35,9 @@ def excluded_words(s):
         (r"[^a-z]+$", ["7"]),
         (r"(?![a-z%])", ["7"]),
         (r"[!-9]$", ["7"]),
+        (r"(7|\W)$", ["7"]),
         (r"#$", ["secret", "7"]),
+        (r"(7|#)$", ["secret", "7"]),
     ]):
         news = s.name(f"words{number}")
         reader = Peer(s, headers=add_reader(s, f"reader{number}", rf"{re.escape(news)}\.{word}"))
