@@ -185,6 +185,8 @@ fn only_directories_of_f290469_are_upgraded() {
         ("e13c1b2e/first-run", false),
         ("b3e03e10/data", false),
         ("b3e03e10/first-run", false),
+        ("a68551c2/data", false),
+        ("a68551c2/first-run", false),
     ] {
         let disk = on_simulated_disk(&released(fixture));
         let found = store::inspect(held(&disk)).unwrap();
