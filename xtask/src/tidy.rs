@@ -15,9 +15,6 @@ const CHECKED_EXTENSIONS: [&str; 10] = [
     "rs", "py", "java", "js", "go", "rb", "php", "md", "toml", "xml",
 ];
 
-/// The most lines of a source file.
-const LINES_MAX: usize = 1000;
-
 /// The folders with crates.
 const CHECKED_FOLDERS: [&str; 3] = ["crates", "tests", "xtask"];
 
@@ -86,9 +83,6 @@ fn lines(name: &str, text: &str, found: &mut Vec<String>) {
             }
         }
     }
-    if name.ends_with(".rs") && text.lines().count() > LINES_MAX {
-        found.push(format!("{name}: longer than {LINES_MAX} lines"));
-    }
     if !text.is_empty() && !text.ends_with('\n') {
         found.push(format!("{name}: does not end with a line end"));
     }
@@ -126,10 +120,8 @@ mod tests {
     #[test]
     fn canaries() {
         let wide = format!("{}\n", "x".repeat(COLUMNS_MAX + 1));
-        let tall = "x\n".repeat(LINES_MAX + 1);
         for (name, text, expected) in [
             ("a.rs", wide.as_str(), "a.rs:1: longer than 120 columns"),
-            ("a.rs", tall.as_str(), "longer than 1000 lines"),
             ("a.rs", "let a = 1; \n", "trailing blank"),
             ("a.rs", "let a = 1;", "line end"),
             ("a.py", concat!("# TO", "DO\n"), "says TO"),

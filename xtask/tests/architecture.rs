@@ -1,7 +1,7 @@
 //! Checks the architecture rules: which crate may use which, and what the pure crates must not use.
 //! Each rule must detect a sample that violates it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -42,337 +42,29 @@ static CRATES: LazyLock<BTreeMap<String, PathBuf>> = LazyLock::new(|| {
     found
 });
 
-/// Per crate, the workspace crates that it may use outside its tests.
-const MAY_USE: &[(&str, &[&str])] = &[
-    ("amqp", &[]),
-    ("amqp10", &[]),
-    ("mqtt", &[]),
-    ("openwire", &[]),
-    ("remoting", &[]),
-    ("stomp", &[]),
-    ("stream", &[]),
-    ("patterns", &[]),
-    ("platform", &[]),
-    ("broker", &["patterns"]),
-    ("store", &["platform"]),
-    (
-        "formats",
-        &["amqp", "amqp10", "broker", "mqtt", "openwire", "remoting"],
-    ),
-    (
-        "declarations",
-        &["amqp", "broker", "formats", "mqtt", "openwire", "remoting"],
-    ),
-    (
-        "gateway",
-        &[
-            "amqp",
-            "broker",
-            "declarations",
-            "formats",
-            "openwire",
-            "patterns",
-            "remoting",
-        ],
-    ),
-    (
-        "jms",
-        &[
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "openwire",
-            "stomp",
-        ],
-    ),
-    (
-        "front-amqp",
-        &[
-            "amqp",
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "jms",
-            "openwire",
-            "settings",
-            "stomp",
-        ],
-    ),
-    (
-        "front-amqp10",
-        &[
-            "amqp",
-            "amqp10",
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "jms",
-            "openwire",
-            "settings",
-        ],
-    ),
-    (
-        "front-mqtt",
-        &[
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "jms",
-            "mqtt",
-            "settings",
-        ],
-    ),
-    (
-        "front-stream",
-        &[
-            "amqp",
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "settings",
-            "stream",
-        ],
-    ),
-    (
-        "front-openwire",
-        &[
-            "amqp",
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "jms",
-            "openwire",
-            "settings",
-            "stomp",
-        ],
-    ),
-    (
-        "front-rocketmq",
-        &[
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "remoting",
-            "settings",
-        ],
-    ),
-    (
-        "bridge",
-        &[
-            "amqp",
-            "amqp10",
-            "broker",
-            "declarations",
-            "formats",
-            "gateway",
-            "mqtt",
-            "openwire",
-            "remoting",
-            "stream",
-        ],
-    ),
-    ("reattach", &["broker", "formats", "gateway"]),
-    ("cluster", &["store"]),
-    ("links", &["store"]),
-    ("joining", &["cluster", "links", "platform", "store"]),
-    (
-        "engine",
-        &[
-            "broker",
-            "cluster",
-            "declarations",
-            "formats",
-            "gateway",
-            "platform",
-            "store",
-        ],
-    ),
-    ("terminal", &[]),
-    ("settings", &["amqp", "patterns"]),
-    ("config", &["amqp", "patterns", "platform", "settings"]),
-    ("api", &["config", "platform"]),
-    ("logins", &["broker", "config", "gateway", "patterns"]),
-    (
-        "server",
-        &[
-            "api",
-            "broker",
-            "cluster",
-            "config",
-            "declarations",
-            "engine",
-            "formats",
-            "gateway",
-            "joining",
-            "links",
-            "logins",
-            "platform",
-            "reattach",
-            "store",
-            "terminal",
-        ],
-    ),
-    (
-        "control",
-        &[
-            "amqp",
-            "api",
-            "bridge",
-            "broker",
-            "config",
-            "declarations",
-            "engine",
-            "formats",
-            "gateway",
-            "logins",
-            "mqtt",
-            "remoting",
-            "server",
-            "store",
-            "terminal",
-        ],
-    ),
-    (
-        "http",
-        &[
-            "amqp",
-            "api",
-            "broker",
-            "config",
-            "control",
-            "declarations",
-            "engine",
-            "formats",
-            "gateway",
-            "logins",
-            "openwire",
-            "platform",
-            "server",
-            "terminal",
-        ],
-    ),
-    ("grpc", &["remoting", "server"]),
-    ("spans", &["broker"]),
-    (
-        "cli",
-        &[
-            "api", "config", "patterns", "remoting", "stream", "terminal",
-        ],
-    ),
-    (
-        "rabbitmqctl",
-        &[
-            "api", "cli", "config", "links", "patterns", "platform", "terminal",
-        ],
-    ),
-    // The load generator is a client.
-    (
-        "bench",
-        &[
-            "amqp", "amqp10", "mqtt", "openwire", "platform", "remoting", "stomp", "stream",
-            "terminal",
-        ],
-    ),
-    // The build of `pages` uses it.
-    ("site", &[]),
-    ("pages", &[]),
-    (
-        "troika",
-        &[
-            "amqp",
-            "api",
-            "bench",
-            "bridge",
-            "broker",
-            "cli",
-            "config",
-            "control",
-            "declarations",
-            "engine",
-            "front-amqp",
-            "front-amqp10",
-            "front-mqtt",
-            "front-openwire",
-            "front-rocketmq",
-            "front-stream",
-            "gateway",
-            "grpc",
-            "http",
-            "jms",
-            "joining",
-            "links",
-            "pages",
-            "platform",
-            "rabbitmqctl",
-            "remoting",
-            "server",
-            "spans",
-            "stomp",
-            "store",
-            "terminal",
-        ],
-    ),
-    // It has no protocol code, and is built before the server.
-    ("conformance", &["support"]),
-    ("lossy-disk", &["config", "server", "store", "troika"]),
-    (
-        "instruction-counts",
-        &[
-            "amqp",
-            "amqp10",
-            "broker",
-            "declarations",
-            "formats",
-            "front-amqp",
-            "front-amqp10",
-            "front-mqtt",
-            "front-openwire",
-            "front-rocketmq",
-            "front-stream",
-            "gateway",
-            "mqtt",
-            "openwire",
-            "remoting",
-            "stomp",
-            "store",
-            "stream",
-        ],
-    ),
-    (
-        "testbed",
-        &[
-            "amqp",
-            "amqp10",
-            "broker",
-            "declarations",
-            "formats",
-            "front-amqp",
-            "front-amqp10",
-            "front-mqtt",
-            "front-openwire",
-            "front-rocketmq",
-            "front-stream",
-            "gateway",
-            "jms",
-            "mqtt",
-            "openwire",
-            "remoting",
-            "stomp",
-            "stream",
-        ],
-    ),
-    ("support", &[]),
-    // These have only tests.
-    ("simulator", &[]),
-    ("rights-and-cost", &[]),
-    ("xtask", &["conformance", "support"]),
+/// What the layers do not forbid already. A crate whose path begins with the first text uses none whose path begins
+/// with the second, not even through others. Its tests may.
+const PROHIBITIONS: &[(&str, &str)] = &[
+    // Each codec stands alone, and the core knows no protocol and no setting.
+    ("crates/codecs", "crates"),
+    ("crates/core", "crates/codecs"),
+    ("crates/replication", "crates/codecs"),
+    // The broker does no I/O, and neither the log nor Raft interprets a message.
+    ("crates/core", "crates/core"),
+    ("crates/core/broker", "crates/base/platform"),
+    ("crates/replication", "crates/core/broker"),
+    // Front ends know no disk, no other node and no file.
+    ("crates/frontends", "crates/core/store"),
+    ("crates/frontends", "crates/base/platform"),
+    // No front end uses another, and only the binary knows them.
+    ("crates/frontends", "crates/frontends/front-"),
+    ("crates/runtime", "crates/frontends/front-"),
+    ("crates/admin", "crates/frontends/front-"),
+    ("crates/runtime/engine", "crates/base/config"),
+    // These are built before the server.
+    ("tests/support", "crates"),
+    ("tests/conformance", "crates"),
+    ("xtask", "crates"),
 ];
 
 /// The third-party crates that the pure crates may use.
@@ -610,21 +302,36 @@ fn every_crate_is_described() {
     }
 }
 
-#[test]
-fn crates_use_only_what_they_may() {
-    let allowed: BTreeMap<_, _> = MAY_USE.iter().copied().collect();
-    let found = Vec::from_iter(CRATES.keys());
-    let known = Vec::from_iter(allowed.keys());
-    assert_eq!(found, known, "every crate has its rule");
-    for (name, may) in &allowed {
-        for dependency in dependencies(&manifest(name)) {
-            let ours = allowed.contains_key(dependency.as_str());
-            assert!(
-                !ours || may.contains(&dependency.as_str()),
-                "{name} must not use {dependency}"
-            );
-        }
+/// The uses that break a [prohibition](PROHIBITIONS).
+fn prohibited_uses(users: &str, prohibited: &str) -> Vec<String> {
+    let [users, prohibited] = [users, prohibited].map(|start| {
+        let start = root().join(start).display().to_string();
+        let found = CRATES
+            .iter()
+            .filter(|(_, path)| path.to_string_lossy().starts_with(&start));
+        let names = Vec::from_iter(found.map(|(name, _)| name.as_str()));
+        assert!(!names.is_empty(), "no crate is at {start}");
+        names
+    });
+    let mut found = Vec::new();
+    for user in users {
+        let used = with_used(user)
+            .into_iter()
+            .filter(|it| *it != user && prohibited.contains(it));
+        found.extend(used.map(|used| format!("{user} must not use {used}")));
     }
+    found
+}
+
+#[test]
+fn no_crate_breaks_a_prohibition() {
+    for (users, prohibited) in PROHIBITIONS {
+        assert_eq!(prohibited_uses(users, prohibited), [""; 0]);
+    }
+    assert_eq!(
+        prohibited_uses("crates/admin/http", "crates/core/store"),
+        ["http must not use store"]
+    );
 }
 
 #[test]
@@ -647,17 +354,23 @@ fn the_message_path_opens_no_socket() {
 }
 
 /// The crate, and those of the workspace that are compiled for it.
-fn with_used(name: &'static str) -> Vec<&'static str> {
-    let used = dependencies(&manifest(name));
-    let ours = MAY_USE.iter().map(|(name, _)| *name);
-    let used = ours.filter(|ours| used.iter().any(|used| used == ours));
-    used.flat_map(with_used).chain([name]).collect()
+fn with_used(name: &'static str) -> BTreeSet<&'static str> {
+    let (mut found, mut unread) = (BTreeSet::from([name]), vec![name]);
+    while let Some(name) = unread.pop() {
+        let used = dependencies(&manifest(name));
+        let ours = CRATES
+            .keys()
+            .filter(|it| used.contains(it))
+            .map(String::as_str);
+        unread.extend(ours.filter(|it| found.insert(it)));
+    }
+    found
 }
 
 #[test]
 fn only_the_http_api_grpc_and_login_backends_are_asynchronous() {
-    for (name, _) in MAY_USE {
-        if ["http", "grpc", "logins", "spans", "xtask", "conformance"].contains(name) {
+    for name in CRATES.keys().map(String::as_str) {
+        if ["http", "grpc", "logins", "spans", "xtask", "conformance"].contains(&name) {
             continue;
         }
         check(&[name], ASYNCHRONOUS);

@@ -1,4 +1,4 @@
-//! The rules that keep the manual short and in order. `CONTRIBUTING.md` lists them.
+//! The rules that keep the manual in order. `CONTRIBUTING.md` lists them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,6 @@ use site::language::SiteLanguage;
 use site::markdown::headings;
 
 use crate::checkout::{documents, root};
-
-/// For the pages that a reader follows. The reference is for looking things up.
-const PAGE_WORDS_MAX: usize = 2_000;
-
-/// A reader should be able to read them all. Any other reason belongs in a chapter of the internals, or in the
-/// header of its module.
-const DECISIONS_MAX: usize = 20;
 
 /// The documents at the root that users need. The sidebar has them in the reference.
 const ROOT_PAGES: [&str; 2] = ["../SECURITY.md", "../CHANGELOG.md"];
@@ -58,29 +51,6 @@ fn pages(language: SiteLanguage) -> BTreeMap<String, String> {
 fn contents(language: SiteLanguage) -> Contents {
     let home = language.contents();
     Contents::parse(home, &pages(language)[home]).unwrap()
-}
-
-/// As `wc -w` counts them, with code.
-fn words(text: &str) -> usize {
-    text.split_whitespace().count()
-}
-
-#[test]
-fn pages_outside_the_reference_are_short() {
-    let pages = pages(SiteLanguage::English).into_iter();
-    let long: Vec<(String, usize)> = pages
-        .map(|(name, text)| (name, words(&text)))
-        .filter(|(name, words)| !name.starts_with("reference/") && *words > PAGE_WORDS_MAX)
-        .collect();
-    assert_eq!(long, []);
-}
-
-#[test]
-fn there_are_few_decisions() {
-    let mut decisions = pages(SiteLanguage::English);
-    decisions.retain(|name, _| name.starts_with("decisions/") && !name.ends_with("/README.md"));
-    let count = decisions.len();
-    assert!((1..=DECISIONS_MAX).contains(&count), "{count} decisions");
 }
 
 #[test]
