@@ -173,7 +173,8 @@ impl Dispatch {
             .message_groups
             .as_ref()
             .map_or(0, |it| it.memory_bytes());
-        let bytes = unleased * size_of::<(Position, OutstandingState)>()
+        let bytes = size_of_val(&**queue)
+            + unleased * size_of::<(Position, OutstandingState)>()
             + (queue.returned.len() + queue.delayed.len()) * RETURNED_BYTES;
         DispatchMemory {
             bytes: bytes as u64 + groups,

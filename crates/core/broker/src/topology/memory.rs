@@ -19,8 +19,8 @@ const POLICY_BYTES: usize = 1000;
 const PARAMETER_BYTES: usize = 300;
 /// The compiled form of one byte of a policy's pattern.
 const PATTERN_FACTOR: usize = 48;
-/// What the shard state and dispatch have for an empty queue.
-const QUEUE_STATE_BYTES: usize = 1400;
+/// What the shard state has for an empty queue. Dispatch has nothing until its first use, which the survey charges.
+const QUEUE_STATE_BYTES: usize = 450;
 /// The charge itself, the note of the creator, and the headers of the texts.
 const BOOKKEEPING_BYTES: usize = 250;
 

@@ -107,6 +107,10 @@ const CONTENTS: &[(&str, Growth)] = &[
         );
         test.token()
     }),
+    ("used queues", |test, by, n| {
+        test.fill_queue(by, queue(&format!("q{n}")), 1, "");
+        test.token()
+    }),
     ("cursors", |test, by, n| {
         let names = test.node.topology().scope(test.namespace);
         let partition = PartitionId {
@@ -269,11 +273,21 @@ fn charges_are_close_to_the_count_of_the_allocator() {
                 "{name}, replicated: {is_replicated}: {charged} bytes charged, {real} allocated"
             );
             assert_eq!(ann.account().charged_bytes(), 0, "{name}");
-            // A queue is charged for what it needs after its first use.
-            wrong.extend((charged < real * 9 / 10 || charged > 2 * real).then_some(*name));
+            let percent_max = if name.ends_with("queues") { 125 } else { 200 };
+            wrong.extend(
+                (charged < real * 9 / 10 || charged > real * percent_max / 100).then_some(*name),
+            );
         }
     }
     assert!(wrong.is_empty(), "{wrong:?}");
+}
+
+/// As in release 0.4.0.
+#[test]
+fn thirty_thousand_queues_fit_the_smallest_limit() {
+    let (mut test, _users) = prepared(broker::memory::MEMORY_LIMIT_MIN, false);
+    let count = fill(&mut test, REFUSABLE[0].1);
+    assert!(count > 30_000, "{count}");
 }
 
 #[test]
