@@ -4,7 +4,7 @@
 //!
 //! A message gets one PUBLISH for each subscription identifier among its matches, as in Mosquitto: Node-RED discards
 //! one with several. The last of them has the highest QoS, and only its acknowledgement settles the message. By then
-//! the client has read the others.
+//! the client has read the others. With `mqtt.merge_subscription_ids`, one PUBLISH has all identifiers.
 //!
 //! A message that no filter matches is still delivered, with at most QoS 1: it was queued before an UNSUBSCRIBE, or a
 //! virtual destination or an operator's binding has brought it.
@@ -131,7 +131,8 @@ impl MqttConnection {
             Some(share) => grant_of_share(share, key, &message, &mut ids),
             None => self.grant(key, label, &message, &mut ids, scope),
         };
-        let further = (ids.len() > 1).then(|| self.further_copies(key, &message, &mut ids, scope));
+        let further = (ids.len() > 1 && !scope.shared.settings.merges_subscription_ids())
+            .then(|| self.further_copies(key, &message, &mut ids, scope));
         let reserved = is_own_queue
             .then(|| self.outgoing.take_reserved(queue, position))
             .flatten();

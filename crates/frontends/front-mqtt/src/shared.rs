@@ -75,7 +75,7 @@ impl MqttShared {
             mapping,
             jms,
             logins: MqttLogins::new(&settings),
-            router: MqttRouter::new(settings.interceptors.clone()),
+            router: MqttRouter::new(&settings),
             settings,
             directory: ClientDirectory::default(),
             bindings: WatchedBindings::default(),

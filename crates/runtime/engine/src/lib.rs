@@ -106,6 +106,8 @@ pub struct BrokerEngine {
     member: Option<Box<EngineMember>>,
     /// See [`EngineRole::Waits`].
     waits: bool,
+    /// See [`BrokerEngine::found_earlier_data`].
+    found_earlier_data: bool,
     records: StoredRecords,
     cleaner: LogCleaner,
     backup: Option<RunningBackup>,

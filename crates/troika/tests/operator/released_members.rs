@@ -8,12 +8,14 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::control::{done, fields, troika};
-use crate::released_protocols::check_protocols;
+use crate::mqtt_objects::device::merges_subscription_ids;
+use crate::released_protocols::{check_accounts, check_protocols};
 use crate::server::OperatorServer;
 use crate::upgrade::{copy, fixture};
 use crate::waiting::Polling;
 
 const CONFIG: &str = r#"
+listeners.mqtt = 0
 access.anonymous_networks = ["127.0.0.0/8", "::1"]
 [[users]]
 name = "ann"
@@ -188,6 +190,10 @@ fn check_members(folder: &str, members: &[&str], check_more: fn(&Path)) {
             _ => status["next_failure"] == "any one node can fail",
         }
     });
+    assert_eq!(
+        merges_subscription_ids(dirs[0].path()),
+        !folder.starts_with("a68551c2")
+    );
     // In any role, a member shows the disks of all and the owners.
     for dir in &dirs {
         until(dir.path(), "disk", |report| {
@@ -223,4 +229,61 @@ fn a_cluster_of_b3e03e10_goes_on() {
 #[test]
 fn a_pair_of_b3e03e10_goes_on() {
     check_members("b3e03e10/pair", &MEMBERS[..2], check_protocols);
+}
+
+#[test]
+fn a_node_of_a68551c2_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = start(dir.path(), "a68551c2/node", "");
+    check_everything(dir.path());
+    check_accounts(dir.path());
+}
+
+#[test]
+fn a_cluster_of_a68551c2_goes_on() {
+    check_members("a68551c2/cluster", &MEMBERS, check_accounts);
+}
+
+#[test]
+fn a_pair_of_a68551c2_goes_on() {
+    check_members("a68551c2/pair", &MEMBERS[..2], check_accounts);
+}
+
+#[test]
+fn streams_of_a68551c2_go_on_after_their_short_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = start(dir.path(), "a68551c2/short-pages", "");
+    ask(dir.path(), "send amq.fanout --body 450");
+    let sent = Vec::from_iter((0..=450).map(|number| number.to_string()));
+    let sent = Vec::from_iter(sent.iter().map(String::as_str));
+    for stream in ["s0", "s150", "s299"] {
+        holds(dir.path(), &format!("{stream} --limit 1000"), &sent);
+    }
+}
+
+#[test]
+fn a_node_and_its_backups_keep_the_mqtt_defaults_of_their_release() {
+    for (folder, config, merges) in [
+        ("b3e03e10/node", "", true),
+        (
+            "b3e03e10/node",
+            "mqtt.merge_subscription_ids = false",
+            false,
+        ),
+        ("a68551c2/node", "", false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let mut server = start(dir, folder, config);
+        assert_eq!(merges_subscription_ids(dir), merges, "{folder}");
+        done(dir, "backup copy");
+        server.process.end();
+        done(dir, "restore copy --replace");
+        for _ in 0..2 {
+            let mut server = OperatorServer::start(dir, "log", &[]);
+            server.ready();
+            assert_eq!(merges_subscription_ids(dir), merges, "{folder}");
+            server.process.end();
+        }
+    }
 }

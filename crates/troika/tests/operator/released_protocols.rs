@@ -97,3 +97,24 @@ pub fn check_protocols(dir: &Path) {
     check_pages(dir);
     check_migration(dir);
 }
+
+/// All that, and what `write_accounts.py` adds from a68551c2 on.
+pub fn check_accounts(dir: &Path) {
+    check_protocols(dir);
+    for p in ["early", "late"] {
+        let vhosts = ask(dir, "list vhosts");
+        assert_eq!(
+            row(&vhosts, "name", &format!("{p}-limited"))["max_stored_bytes"],
+            5_000_000
+        );
+        // Its connection has ended with the node.
+        until(dir, "list queues", |it| {
+            rows(it).all(|it| it["name"] != format!("{p}.exclusive"))
+        });
+        let received = ask(dir, &format!("receive {p}.unacknowledged"));
+        assert_eq!(
+            fields(&received, "payload redelivered"),
+            [json!("held"), json!(true)]
+        );
+    }
+}

@@ -93,6 +93,12 @@ impl CheckedLog {
         Some(std::mem::take(&mut current.state))
     }
 
+    pub fn lacks_seek_table(&self) -> bool {
+        self.found
+            .as_ref()
+            .is_some_and(|found| found.scan.lacks_seek_table())
+    }
+
     pub fn cut_end(&self) -> Option<&CutEnd> {
         self.found.as_ref()?.scan.cut_end.as_ref()
     }

@@ -94,6 +94,11 @@ impl CheckedStore {
         self.member.as_ref().map(MemberFile::record)
     }
 
+    /// Whether a single node's last sealed segment proves that its writer knew no seek tables.
+    pub fn lacks_seek_table(&self) -> bool {
+        self.log.lacks_seek_table()
+    }
+
     /// The entries after the checkpoint.
     pub fn replay(&self) -> LogReplay {
         self.log.replay()

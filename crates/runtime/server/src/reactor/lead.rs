@@ -23,7 +23,7 @@ use crate::parts::{CreateFrontends, CreateTracker, FindWebSocket, FrontendSetup}
 use crate::reactor::background_job::BackgroundJob;
 use crate::setup::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::setup::routing_rules::routing_rules;
-use crate::setup::vhosts;
+use crate::setup::{earlier_data, vhosts};
 
 /// What every lead begins with.
 pub(crate) struct LeadSettings {
@@ -82,13 +82,19 @@ impl Reactor {
         let member = self.cluster.as_ref().zip(self.event_loop.engine.replica());
         let file = member.map(|(cluster, replica)| cluster.settings.own_file(&config, replica));
         let gather_offsets = self.offsets_of_slaves();
-        let prepare = move || match file {
-            Some(file) => {
-                let prepared = file.prepare_lead(&handle)?;
-                gather_offsets(&handle)?;
-                Ok(prepared)
+        let has_earlier_data = self.event_loop.engine.found_earlier_data();
+        let prepare = move || {
+            if has_earlier_data {
+                earlier_data::mark(&handle)?;
             }
-            None => lead_setup::prepare(&handle, &config, load),
+            match file {
+                Some(file) => {
+                    let prepared = file.prepare_lead(&handle)?;
+                    gather_offsets(&handle)?;
+                    Ok(prepared)
+                }
+                None => lead_setup::prepare(&handle, &config, load),
+            }
         };
         let job = BackgroundJob::start("lead", &self.waker, prepare);
         self.phase = LeadPhase::Preparing(job.map_err(ServerError::Thread)?);
@@ -195,6 +201,8 @@ impl Reactor {
             (shared.rocketmq.name_servers).clone_from(&config.rocketmq.name_servers);
         }
         let config = in_effect.as_ref().unwrap_or(config);
+        let of_earlier_data = earlier_data::with_defaults(config, self.topology());
+        let config = of_earlier_data.as_ref().unwrap_or(config);
         let connections = &mut self.event_loop.connections;
         connections.set_bridges_config(&config.bridges, &config.access.trust);
         let mut frontends = (self.lead.create_frontends)(&FrontendSetup {

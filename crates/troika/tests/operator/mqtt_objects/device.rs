@@ -5,9 +5,11 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use mqtt::{
-    MqttClient, MqttConnect, MqttPacket, MqttProperties, MqttSubscriptionOptions, MqttVersion, Qos,
+    MqttClient, MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttSubscriptionOptions,
+    MqttVersion, Qos,
 };
 
+use crate::control::done;
 use crate::holding_consumer::listener;
 use crate::waiting::dial;
 
@@ -25,9 +27,13 @@ impl MqttDevice {
             password: Some(b"guest"),
             ..MqttConnect::new(MqttVersion::V311, client_id)
         };
+        MqttDevice::open(dir, &connect)
+    }
+
+    fn open(dir: &Path, connect: &MqttConnect<'_>) -> MqttDevice {
         let mut device = MqttDevice {
             stream: dial(listener(dir, "mqtt")),
-            client: MqttClient::connect(&connect),
+            client: MqttClient::connect(connect),
             has_session: false,
         };
         device.has_session = device.expect(|packet| match packet {
@@ -71,4 +77,34 @@ impl MqttDevice {
             self.client.receive(&buffer[..bytes]);
         }
     }
+}
+
+/// Whether the user of the fixtures gets one copy of a message with the identifiers of two overlapping filters.
+pub fn merges_subscription_ids(dir: &Path) -> bool {
+    let connect = MqttConnect {
+        user: Some("ann"),
+        password: Some(b"sesame"),
+        ..MqttConnect::new(MqttVersion::V5, "overlapping")
+    };
+    let mut device = MqttDevice::open(dir, &connect);
+    for (id, filter) in [(1, "overlap/#"), (2, "overlap/+")] {
+        let (filters, mut buffer) = (
+            [(filter, MqttSubscriptionOptions::new(Qos::AtMostOnce))],
+            Vec::new(),
+        );
+        let id = MqttProperties::write([MqttProperty::SubscriptionId(id)], &mut buffer);
+        device.client.subscribe(&filters, id).unwrap();
+        device.expect(|packet| assert!(matches!(packet, MqttPacket::SubAck(_)), "{packet:?}"));
+    }
+    done(dir, "send mqtt://overlap/a --body x");
+    device.expect(|packet| match packet {
+        MqttPacket::Publish(it) => {
+            it.properties
+                .iter()
+                .filter(|it| matches!(it, MqttProperty::SubscriptionId(_)))
+                .count()
+                == 2
+        }
+        other => panic!("{other:?}"),
+    })
 }

@@ -14,7 +14,12 @@ use crate::parts::ReadDefinitions;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::node_config::{cluster_name, try_out};
 use crate::setup::users::{is_built_in, permissions};
-use crate::setup::vhosts;
+use crate::setup::{earlier_data, vhosts};
+
+/// Whether the server itself sets this parameter.
+fn is_own_note(name: &str) -> bool {
+    [FIRST_NODE, earlier_data::MARK].contains(&name) || name.starts_with(SOFT_STATE_PREFIX)
+}
 
 /// Whether the node has data that it may not give up.
 pub(crate) fn is_in_the_way(
@@ -90,7 +95,7 @@ fn object_counts(topology: &Topology) -> [usize; 11] {
         topology.user_count(),
         topology
             .parameters()
-            .filter(|(name, _)| ***name != *FIRST_NODE && !name.starts_with(SOFT_STATE_PREFIX))
+            .filter(|(name, _)| !is_own_note(name))
             .count(),
         scopes()
             .map(|scope| scope.component_parameters().count())
@@ -119,11 +124,7 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
             || config.vhosts.iter().any(|vhost| vhost.name == name)
     };
     let is_named = config.amqp.cluster_name.is_some() && cluster_name(topology, config).is_none();
-    let is_given = |name: &str| {
-        name == FIRST_NODE
-            || name.starts_with(SOFT_STATE_PREFIX)
-            || (name == CLUSTER_NAME && is_named)
-    };
+    let is_given = |name: &str| is_own_note(name) || (name == CLUSTER_NAME && is_named);
     let listed = config
         .users
         .iter()
