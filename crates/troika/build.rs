@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 use checkout::Checkout;
 
 const LIST: &str = "hot-functions.txt";
+/// The linker visits all sections for each statement of its script. Within one, it ignores the order of the list.
+const FUNCTIONS_PER_STATEMENT: usize = 16;
 /// These linkers cannot add a script to their own layout.
 const OTHER_LINKERS: [&str; 3] = ["mold", "gold", "wild"];
 
@@ -34,8 +36,10 @@ fn main() -> Result<(), String> {
     }
     let list = fs::read_to_string(LIST).map_err(|error| format!("{LIST}: {error}"))?;
     let mut script = String::from("SECTIONS { .text.hot : {\n");
-    for prefix in list.lines().filter(|line| !line.starts_with('#')) {
-        script += &format!("*(.text.{prefix}* .text.unlikely.{prefix}*)\n");
+    let prefixes = list.lines().filter(|line| !line.starts_with('#'));
+    let patterns = Vec::from_iter(prefixes.map(|it| format!(".text.{it}* .text.unlikely.{it}*")));
+    for statement in patterns.chunks(FUNCTIONS_PER_STATEMENT) {
+        script += &format!("*({})\n", statement.join(" "));
     }
     script += "} } INSERT BEFORE .text;\n";
     let path = write_output("hot-functions.ld", &script)?;

@@ -21,9 +21,9 @@ const WAITING_MAX: usize = 2;
 /// Other threads cannot map memory while pages are released, so that is done in steps.
 const STEP_BYTES: usize = 2 << 20;
 
-#[cfg(target_env = "musl")]
+#[cfg(any(target_env = "musl", feature = "mimalloc"))]
 static SMALL: mimalloc::MiMalloc = mimalloc::MiMalloc;
-#[cfg(not(target_env = "musl"))]
+#[cfg(not(any(target_env = "musl", feature = "mimalloc")))]
 static SMALL: System = System;
 
 #[global_allocator]
@@ -150,5 +150,5 @@ unsafe fn with_huge_pages(block: *mut u8) -> *mut u8 {
 /// Whether [`SMALL`] allocates a block. Without mimalloc, both allocators are the same.
 #[inline]
 fn is_small(bytes: usize) -> bool {
-    cfg!(not(target_env = "musl")) || bytes < LARGE_BYTES
+    cfg!(not(any(target_env = "musl", feature = "mimalloc"))) || bytes < LARGE_BYTES
 }

@@ -1,5 +1,6 @@
 //! What the table says about a listener.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -99,7 +100,9 @@ impl ConfiguredDialect {
 impl ListenerName {
     /// All listeners, in the order of their keys and flags.
     pub fn in_order_of_keys() -> impl Iterator<Item = ListenerName> {
-        all_keys().filter_map(ListenerName::of_key)
+        // Every command of `troika` asks, so the search must be short.
+        let by_key = BTreeMap::from(ListenerName::ALL.map(|name| (name.spec().key, name)));
+        all_keys().filter_map(move |key| by_key.get(key).copied())
     }
 
     pub(crate) fn of_key(key: &str) -> Option<ListenerName> {
