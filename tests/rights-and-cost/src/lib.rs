@@ -4,12 +4,12 @@
 //! - `cost`: the memory and the steps of a request are bounded by a constant times its input and output.
 //!
 //! Both run the parts of `troika serve` in this process (`tested_server`), and talk to it over loopback
-//! (`clients`). A seed decides all users, rights and requests (`chance`). One request runs at a time, and the next
-//! one begins when the server has no work left. So a seed repeats its run:
+//! (`clients`). A seed decides all users, rights and requests (`chance`), and the threads and nodes (`shape`). One
+//! request runs at a time, and the next one begins when the server has no work left. So a seed repeats its run:
 //! `TROIKA_SIMULATION=17..18 cargo test -p rights-and-cost`.
 //!
 //! Caveats: the clock and the names that the server draws are real, so nothing here depends on expiry. There are no
-//! races between requests, no restarts and no cluster: `simulator` has those.
+//! races between requests, and no crashes: `simulator` has those.
 
 #![cfg(test)]
 
@@ -19,7 +19,10 @@ mod clients;
 mod cost;
 mod interface;
 mod rights;
+mod shape;
+mod tested_node;
 mod tested_server;
+mod threads;
 
 /// The command that repeats a seed of the tests with this name.
 fn repetition(seed: u64, tests: &str) -> String {

@@ -1,21 +1,21 @@
 //! The parts of `troika serve` on threads of this process, with ports that the system chooses.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
-use std::thread::{self, JoinHandle};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use config::ServerConfig;
+use api::cluster::ClusterStatus;
 use control::service::ControlState;
 use gateway::event_loop::Engine;
-use server::mailbox::{ControlHandle, LoopQuery, LoopView};
-use server::{Server, ServerHandle};
+use server::mailbox::{ControlHandle, LoopView};
 use tempfile::TempDir;
 
 use crate::interface::Interface;
+use crate::shape::Shape;
+use crate::tested_node::{LoopInspection, TestedNode};
+use crate::threads;
 
 const WORK_TIME_MAX: Duration = Duration::from_secs(300);
 /// Of all users.
@@ -51,32 +51,31 @@ metrics = 0
 activemq_api = 0
 ";
 
-/// The allocator counts for the whole process, so a measured server must run alone.
-static PROCESS: RwLock<()> = RwLock::new(());
-
-pub fn share_process() -> RwLockReadGuard<'static, ()> {
-    PROCESS.read().unwrap_or_else(PoisonError::into_inner)
+/// The allocator counts for the whole process, and [`TestedServer::settle`] waits for all its threads. So a server must
+/// run alone.
+pub fn own_process() -> MutexGuard<'static, ()> {
+    static PROCESS: Mutex<()> = Mutex::new(());
+    PROCESS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub fn own_process() -> RwLockWriteGuard<'static, ()> {
-    PROCESS.write().unwrap_or_else(PoisonError::into_inner)
-}
-
-thread_local! {
-    /// `ServerParts::start_services` is a plain function, and leaves them here.
-    static SERVICES: RefCell<Option<(ControlHandle, ControlState)>> = const { RefCell::new(None) };
-}
-
-/// Stops when it is dropped.
+/// A node or a cluster. Stops when it is dropped.
 pub struct TestedServer {
-    pub mailbox: ControlHandle,
+    /// That of the leader.
+    pub probe: ServerProbe,
     /// Answers what `troika`'s commands ask.
-    pub control: ControlState,
-    addresses: BTreeMap<Interface, SocketAddr>,
-    handle: ServerHandle,
-    reactor: Option<JoinHandle<()>>,
-    /// Its file, and its data directory.
-    setup: (String, Arc<TempDir>),
+    pub control: Arc<ControlState>,
+    /// The leader is the first.
+    pub nodes: Vec<TestedNode>,
+    /// The node to which clients connect.
+    entry: usize,
+    _directory: TempDir,
+}
+
+/// Tells whether a server works.
+#[derive(Clone)]
+pub struct ServerProbe {
+    mailbox: ControlHandle,
+    pub shape: Shape,
 }
 
 /// A user in the configuration.
@@ -89,63 +88,64 @@ pub fn user_section(name: &str, tags: &[String]) -> String {
 
 impl TestedServer {
     /// `sections` are added to the configuration, which has the [`OPERATOR`].
-    pub fn start(sections: &str) -> TestedServer {
+    pub fn start(shape: Shape, sections: &str) -> TestedServer {
+        println!("{shape:?}");
         // Syncs take no time there.
         let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
         let directory = directory.unwrap();
         let tags = ["administrator".to_owned(), format!("group:{OPERATOR}")];
-        let (data, operator) = (directory.path(), user_section(OPERATOR, &tags));
-        // With threads, only the figures of memory mean something: `settle` does not wait for workers.
-        let threads = std::env::var("TROIKA_WORKERS").unwrap_or("0".into());
-        let text =
-            format!("data_dir = {data:?}\nio_threads = {threads}\n{SETTINGS}{operator}{sections}");
-        TestedServer::open(text, Arc::new(directory))
-    }
-
-    /// Stops the server, and starts it again with its data, at other ports.
-    pub fn restart(&mut self) {
-        self.stop();
-        let (text, directory) = self.setup.clone();
-        *self = TestedServer::open(text, directory);
-    }
-
-    fn stop(&mut self) {
-        if let Some(reactor) = self.reactor.take() {
-            self.handle.stop();
-            let ended = reactor.join();
-            assert!(thread::panicking() || ended.is_ok());
-        }
-    }
-
-    fn open(text: String, directory: Arc<TempDir>) -> TestedServer {
-        let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
-        let (started, parts) = mpsc::channel();
-        let reactor = thread::spawn(move || {
-            let mut parts = troika::server_parts();
-            parts.start_services = |context| {
-                SERVICES.set(Some((context.handle.clone(), ControlState::new(&context))));
-                (troika::server_parts().start_services)(context)
-            };
-            let server = Server::open(&config, parts).unwrap();
-            let addresses = server.addresses();
-            let addresses = addresses.filter_map(|(name, at)| Some((Interface::at(name)?, at)));
-            let services = SERVICES.take().expect("they have started");
-            let _ = started.send((services, addresses.collect(), server.handle()));
-            server.run().expect("no request ends the server");
-        });
-        let ((mailbox, control), addresses, handle) = parts.recv().expect("the server starts");
-        TestedServer {
-            mailbox,
+        let (threads, operator) = (shape.io_threads, user_section(OPERATOR, &tags));
+        let clusters = if shape.is_cluster {
+            cluster_sections(directory.path())
+        } else {
+            vec![String::new()]
+        };
+        let mut nodes = Vec::from_iter(clusters.iter().enumerate().map(|(number, cluster)| {
+            let data = directory.path().join(number.to_string());
+            let text = format!("data_dir = {data:?}\nio_threads = {threads}\n{SETTINGS}{cluster}{operator}{sections}");
+            if number == 0 {
+                return TestedNode::start(text);
+            }
+            let unmeasured = thread::spawn(|| {
+                threads::mark_descendants();
+                TestedNode::start(text)
+            });
+            unmeasured.join().unwrap()
+        }));
+        assert_eq!(
+            await_leader(&mut nodes),
+            0,
+            "the first node founds the cluster"
+        );
+        let (mailbox, control) = nodes[0].services();
+        let probe = ServerProbe { mailbox, shape };
+        let server = TestedServer {
+            probe,
             control,
-            addresses,
-            handle,
-            reactor: Some(reactor),
-            setup: (text, directory),
-        }
+            nodes,
+            entry: 0,
+            _directory: directory,
+        };
+        server.settle(|| false);
+        server
+    }
+
+    /// In a cluster, clients connect to a follower instead of the leader.
+    pub fn through_follower(mut self) -> TestedServer {
+        self.entry = self.nodes.len() - 1;
+        self
+    }
+
+    /// Stops the leader, and starts it again with its data, at other ports. In a cluster, another node then leads.
+    pub fn restart(&mut self) {
+        self.nodes[0].restart();
+        await_leader(&mut self.nodes);
+        (self.probe.mailbox, self.control) = self.nodes[0].services();
+        self.settle(|| false);
     }
 
     pub fn address(&self, interface: Interface) -> SocketAddr {
-        self.addresses[&interface]
+        self.nodes[self.entry].addresses[&interface]
     }
 
     /// Runs a function between two turns of the event loop.
@@ -153,14 +153,14 @@ impl TestedServer {
         &self,
         look: impl FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
     ) -> T {
-        inspect(&self.mailbox, look)
+        inspect(&self.probe.mailbox, look)
     }
 
     /// Stops the event loop during `work`, so that its next turn finds all input at once.
     pub fn pause(&self, work: impl FnOnce()) {
         let (step, steps) = mpsc::sync_channel(0);
         let wait = move |_: &mut LoopView<'_>| steps.iter().for_each(|()| {});
-        self.mailbox.tell(LoopInspection(wait)).unwrap();
+        self.probe.mailbox.tell(LoopInspection(wait)).unwrap();
         step.send(()).unwrap();
         work();
     }
@@ -174,7 +174,7 @@ impl TestedServer {
     pub fn settle_within(&self, polls_max: usize, mut read: impl FnMut() -> bool) {
         let start = Instant::now();
         for _ in 0..polls_max {
-            if !is_busy(&self.mailbox) && !read() {
+            if !self.probe.is_busy() && !read() {
                 return;
             }
             assert!(
@@ -200,14 +200,66 @@ impl TestedServer {
 
 impl Drop for TestedServer {
     fn drop(&mut self) {
-        self.stop();
+        self.nodes.iter().rev().for_each(TestedNode::begin_stop);
     }
 }
 
-/// Whether the event loop has work that needs no further input.
-pub fn is_busy(mailbox: &ControlHandle) -> bool {
-    // The first answer may precede the turn that reads a client's last bytes.
-    has_work(mailbox) || has_work(mailbox)
+/// The section `[cluster]` for each of three nodes.
+fn cluster_sections(directory: &Path) -> Vec<String> {
+    let secret = directory.join("secret");
+    fs::write(&secret, "the same text on all nodes").unwrap();
+    // No other process has these addresses, so their ports stay free.
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let names = [101, 102, 103].map(|node| {
+        let free = TcpListener::bind(SocketAddr::from(([127, node, high, low], 0)));
+        free.unwrap().local_addr().unwrap().to_string()
+    });
+    // A paused or starved leader must cause no election.
+    let section = |name| {
+        format!(
+            "[cluster]\nnodes = {names:?}\nadvertise = {name:?}\nlisten = {name:?}\nsecret_file = {secret:?}\n\
+             election_timeout_ms = 30000\n"
+        )
+    };
+    names.iter().map(section).collect()
+}
+
+/// Waits until all nodes vote and take clients. Moves the leader to the front, and returns where it was.
+fn await_leader(nodes: &mut [TestedNode]) -> usize {
+    let is_ready = |node: &TestedNode| {
+        let status = node.services().1.ask(&ClusterStatus::question());
+        status.is_ok_and(|it| it.result.members.iter().filter(|it| it.is_voter).count() == 3)
+            && TcpStream::connect(node.addresses[&Interface::Amqp]).is_ok()
+    };
+    let start = Instant::now();
+    loop {
+        if (nodes.len() == 1 || nodes.iter().all(is_ready))
+            && let Some(leader) = nodes.iter().position(|it| it.services().0.role().serves())
+        {
+            nodes.swap(0, leader);
+            return leader;
+        }
+        assert!(start.elapsed() < WORK_TIME_MAX, "the cluster never serves");
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+impl ServerProbe {
+    /// Whether the server has work that needs no further input.
+    pub fn is_busy(&self) -> bool {
+        // The first answer may precede the turn that reads a client's last bytes.
+        has_work(&self.mailbox)
+            || (self.shape != Shape::PLAIN && !falls_asleep())
+            || has_work(&self.mailbox)
+    }
+}
+
+/// The event loop has just answered, and needs a moment to end its turn.
+fn falls_asleep() -> bool {
+    [100, 400, 2_000].into_iter().any(|pause_us| {
+        thread::sleep(Duration::from_micros(pause_us));
+        threads::all_others_sleep()
+    })
 }
 
 fn has_work(mailbox: &ControlHandle) -> bool {
@@ -242,16 +294,4 @@ fn inspect<T: Send + 'static>(
     look: impl FnOnce(&mut LoopView<'_>) -> T + Send + 'static,
 ) -> T {
     mailbox.ask(LoopInspection(look)).expect("the server runs")
-}
-
-struct LoopInspection<F>(F);
-
-impl<T: Send + 'static, F: FnOnce(&mut LoopView<'_>) -> T + Send + 'static> LoopQuery
-    for LoopInspection<F>
-{
-    type Answer = T;
-
-    fn answer(self, view: &mut LoopView<'_>) -> T {
-        (self.0)(view)
-    }
 }

@@ -1,9 +1,10 @@
-//! What the tests of all crates share: random numbers, the choice of seeds, and committed inputs.
+//! What the tests of all crates share: random numbers, the choice of seeds and threads, and committed inputs.
 //!
 //! Invariant: this crate has no dependencies. Any crate can use it in tests without building more.
 
 pub mod corpus;
 pub mod data_directories;
+pub mod io_threads;
 mod rng;
 mod seeds;
 

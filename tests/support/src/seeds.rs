@@ -12,9 +12,13 @@ pub fn seeds(default: Range<u64>) -> Range<u64> {
     chosen_seeds().unwrap_or(default)
 }
 
+pub(crate) fn wants_all_seeds() -> bool {
+    std::env::var_os(ALL_VARIABLE).is_some()
+}
+
 /// How many of its `all` seeds a costly test must run: a quarter, unless a variable asks for more.
 pub fn seed_count(all: usize) -> usize {
-    let wants_all = std::env::var_os(ALL_VARIABLE).is_some() || chosen_seeds().is_some();
+    let wants_all = wants_all_seeds() || chosen_seeds().is_some();
     if wants_all { all } else { all.div_ceil(4) }
 }
 

@@ -15,7 +15,16 @@ use crate::waiting::{Polling, accepts};
 pub struct OperatorProcess(Child);
 
 impl OperatorProcess {
+    /// A server gets the [drawn](support::io_threads) number of I/O threads, unless its `troika.toml` has one.
     pub fn start(command: &mut Command) -> OperatorProcess {
+        let file = command
+            .get_current_dir()
+            .and_then(|dir| fs::read_to_string(dir.join("troika.toml")).ok());
+        if !file.is_some_and(|text| text.contains("io_threads")) {
+            let count = support::io_threads::of_this_test();
+            println!("drawn: {}={count}", support::io_threads::VARIABLE);
+            command.env("TROIKA__IO_THREADS", count.to_string());
+        }
         OperatorProcess(command.spawn().unwrap())
     }
 

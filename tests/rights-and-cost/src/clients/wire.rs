@@ -4,9 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use server::mailbox::ControlHandle;
-
-use crate::tested_server::is_busy;
+use crate::tested_server::ServerProbe;
 
 /// An answer that takes longer will never come.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
@@ -21,7 +19,7 @@ pub struct RecordedWire {
     /// The client expects no more answers. The socket stays open if it has given up, or withholds bytes.
     pub is_closed: bool,
     /// Set if the client is impatient.
-    server: Option<ControlHandle>,
+    server: Option<ServerProbe>,
     /// All further bytes are withheld.
     pub sendable_bytes: usize,
     pub withheld: Vec<u8>,
@@ -82,7 +80,7 @@ impl RecordedWire {
     }
 
     /// From now on, the client gives up a request that the server leaves waiting.
-    pub fn lose_patience(&mut self, server: &ControlHandle) {
+    pub fn lose_patience(&mut self, server: &ServerProbe) {
         self.server = Some(server.clone());
         self.socket.set_read_timeout(Some(PATIENCE)).unwrap();
         self.socket.set_write_timeout(Some(PATIENCE)).unwrap();
@@ -93,7 +91,7 @@ impl RecordedWire {
         let Some(server) = &self.server else {
             panic!("no answer to {}", last.escape_ascii());
         };
-        *idle_waits = if is_busy(server) { 0 } else { *idle_waits + 1 };
+        *idle_waits = if server.is_busy() { 0 } else { *idle_waits + 1 };
         if *idle_waits == 2 {
             (self.is_closed, self.sendable_bytes) = (true, 0);
         }

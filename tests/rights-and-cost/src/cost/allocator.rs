@@ -1,4 +1,4 @@
-//! Counts the allocations of the server's threads.
+//! Counts the allocations of the server's threads. In a cluster, only those of the first leader count.
 
 // An allocator has no safe interface.
 #![allow(unsafe_code)]
@@ -46,6 +46,11 @@ pub fn count<T>(work: impl FnOnce() -> T) -> (T, CountedCost) {
     (result, so_far())
 }
 
+/// The peak begins again at the present memory.
+pub fn forget_peak() {
+    PEAK_BYTES.store(LIVE_BYTES.load(Relaxed).max(0), Relaxed);
+}
+
 pub fn so_far() -> CountedCost {
     CountedCost {
         peak_bytes: PEAK_BYTES.load(Relaxed).unsigned_abs(),
@@ -67,7 +72,7 @@ pub fn take_of_thread() -> (usize, usize) {
 struct CountingAllocator;
 
 fn note(old_bytes: usize, new_bytes: usize) {
-    if !IS_COUNTING.load(Relaxed) || IS_CLIENT.get() {
+    if !IS_COUNTING.load(Relaxed) || IS_CLIENT.get() || crate::threads::is_marked() {
         return;
     }
     let growth = new_bytes as isize - old_bytes as isize;

@@ -11,6 +11,7 @@ use crate::chance::Chance;
 use crate::clients::management::ManagementActor;
 use crate::clients::{self, RandomClient};
 use crate::interface::Interface;
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer, user_section};
 
 /// Of queues, and as many exchanges and bindings.
@@ -31,8 +32,13 @@ struct CountedStep {
     allocations: usize,
 }
 
-pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViolations {
-    let [small, large] = CROWDS.map(|crowd| steps(seed, crowd, interfaces, fault));
+pub fn run(
+    seed: u64,
+    shape: Shape,
+    interfaces: &[Interface],
+    fault: PlantedCost,
+) -> CostViolations {
+    let [small, large] = CROWDS.map(|crowd| steps(seed, shape, crowd, interfaces, fault));
     let mut violations = CostViolations::new();
     for (number, (small, large)) in small.iter().zip(&large).enumerate() {
         let Attempt { kind, details, .. } = &large.attempt;
@@ -59,11 +65,12 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
 
 fn steps(
     seed: u64,
+    shape: Shape,
     crowd: usize,
     interfaces: &[Interface],
     fault: PlantedCost,
 ) -> Vec<CountedStep> {
-    let server = TestedServer::start(&user_section(USER, &["policymaker".into()]));
+    let server = TestedServer::start(shape, &user_section(USER, &["policymaker".into()]));
     gather(&server, crowd);
     let mut chance = Chance::new(seed);
     let mut clients: BTreeMap<Interface, Box<dyn RandomClient>> = BTreeMap::new();

@@ -26,6 +26,7 @@ use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::interface::Interface;
 use crate::repetition;
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer, own_process};
 
 const SEEDS: Range<u64> = 0..1;
@@ -50,9 +51,21 @@ fn repeated(run: impl Fn() -> CostViolations) -> CostViolations {
     violations
 }
 
-fn assert_none(tests: &str, run: fn(u64, &[Interface], PlantedCost) -> CostViolations) {
+/// Seed 0 has the shape with the number `first_shape`.
+fn assert_none(
+    tests: &str,
+    first_shape: u64,
+    run: fn(u64, Shape, &[Interface], PlantedCost) -> CostViolations,
+) {
     for seed in support::seeds(SEEDS) {
-        let violations = repeated(|| run(seed, &Interface::all(), None));
+        let violations = repeated(|| {
+            run(
+                seed,
+                Shape::draw(first_shape + seed),
+                &Interface::all(),
+                None,
+            )
+        });
         let lines = violations
             .iter()
             .map(|(cause, text)| format!("seed {seed}: {cause}: {text}\n"));
@@ -97,17 +110,18 @@ fn take_traffic(client: &mut dyn RandomClient) -> usize {
 
 #[test]
 fn products_of_limits_cost_no_more_than_their_factors() {
-    assert_none("products_of_limits", products::run);
+    assert_none("products_of_limits", 0, products::run);
 }
 
 #[test]
 fn products_in_the_stream_protocol_are_bounded() {
-    assert_eq!(repeated(streams::run), CostViolations::new());
+    let shape = Shape::draw(5 + support::seeds(SEEDS).start);
+    assert_eq!(repeated(|| streams::run(shape)), CostViolations::new());
 }
 
 #[test]
 fn a_request_costs_the_same_in_a_crowd() {
-    assert_none("in_a_crowd", crowds::run);
+    assert_none("in_a_crowd", 3, crowds::run);
 }
 
 #[test]
@@ -117,7 +131,7 @@ fn a_planted_copy_for_each_queue_is_caught() {
         let queues = view.event_loop.engine.topology().queue_count();
         std::hint::black_box(vec![vec![1_u8; products::BODY_BYTES.start]; queues]);
     });
-    let violations = products::run(0, &[Interface::Amqp], fault);
+    let violations = products::run(0, Shape::PLAIN, &[Interface::Amqp], fault);
     assert!(
         violations.values().any(|text| text.contains("peak")),
         "{violations:?}"
@@ -131,5 +145,5 @@ fn a_planted_look_at_each_queue_is_caught() {
         let queues = view.event_loop.engine.topology().queue_count();
         (0..queues).for_each(|number| drop(std::hint::black_box(Box::new(number))));
     });
-    assert!(!crowds::run(0, &[Interface::Grpc], fault).is_empty());
+    assert!(!crowds::run(0, Shape::PLAIN, &[Interface::Grpc], fault).is_empty());
 }

@@ -29,6 +29,7 @@ use crate::clients::openwire::{LONG_DELAY, OpenwireActor, branch, destination};
 use crate::clients::remoting::RemotingActor;
 use crate::clients::stomp::{StompActor, path};
 use crate::interface::Interface;
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer};
 
 pub const BODY_BYTES: Range<usize> = 150_000..250_000;
@@ -119,12 +120,17 @@ fn products(interface: Interface) -> &'static [LimitProduct] {
     }
 }
 
-pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViolations {
+pub fn run(
+    seed: u64,
+    shape: Shape,
+    interfaces: &[Interface],
+    fault: PlantedCost,
+) -> CostViolations {
     let (mut chance, mut violations) = (Chance::new(seed), CostViolations::new());
     let count = COUNTS.start + chance.below(COUNTS.len());
     let body = "x".repeat(BODY_BYTES.start + chance.below(BODY_BYTES.len()));
     for count in [count, 10 * count] {
-        let server = TestedServer::start("");
+        let server = TestedServer::start(shape, "");
         let queues = Vec::from_iter((0..count).map(|number| format!("q{number}")));
         let topic = format!("/troika/topics/%2F/{TOPIC}");
         ManagementActor::open(&server, OPERATOR).must("PUT", &topic, &json!({"queues": 1}));
@@ -190,7 +196,8 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
         .nth((seed as usize + 1) % 3)
     {
         violations.extend(
-            pair(*interface).map(|text| (format!("{interface:?}, consumers × queues"), text)),
+            pair(shape, *interface)
+                .map(|text| (format!("{interface:?}, consumers × queues"), text)),
         );
     }
     violations
@@ -228,8 +235,8 @@ pub fn excess(cost: CountedCost, traffic: usize, places: usize) -> Option<String
 }
 
 /// Opens consumers of all queues until one is refused.
-fn pair(interface: Interface) -> Option<String> {
-    let server = TestedServer::start("");
+fn pair(shape: Shape, interface: Interface) -> Option<String> {
+    let server = TestedServer::start(shape, "");
     declare_queues(
         &server,
         &Vec::from_iter((0..PAIRED_QUEUES).map(|it| format!("q{it}"))),

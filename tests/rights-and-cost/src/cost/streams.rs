@@ -10,14 +10,15 @@ use super::{CostViolations, take_traffic};
 use crate::attempt::MAIN_VHOST;
 use crate::clients::RandomClient;
 use crate::clients::stream::{PARTITION_KEY, StreamActor};
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer};
 
 const MB: usize = 1 << 20;
 /// The names of offsets and publishers in a stream.
 const NAMES_MAX: usize = 65_536;
 
-pub fn run() -> CostViolations {
-    let server = TestedServer::start("");
+pub fn run(shape: Shape) -> CostViolations {
+    let server = TestedServer::start(shape, "");
     let mut load = StreamCostLoad {
         server: &server,
         violations: CostViolations::new(),

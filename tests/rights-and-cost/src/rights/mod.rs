@@ -25,7 +25,8 @@ use std::ops::Range;
 use crate::attempt::RightTo;
 use crate::interface::Interface;
 use crate::repetition;
-use crate::tested_server::{OPERATOR, share_process};
+use crate::shape::Shape;
+use crate::tested_server::{OPERATOR, own_process};
 use judge::RightsRule;
 use outside::RightsOrigin;
 use run::RightsRun;
@@ -48,7 +49,7 @@ const NEVER_ACCEPTED: [&str; 4] = [
 
 #[test]
 fn nobody_exceeds_its_rights() {
-    let _process = share_process();
+    let _process = own_process();
     let (mut failures, mut exercised) = (BTreeMap::new(), ExercisedKinds::default());
     let mut finish = |mut run: RightsRun, label: &str, command: &str| {
         run.finish();
@@ -59,7 +60,7 @@ fn nobody_exceeds_its_rights() {
         }
     };
     for seed in support::tiered_seeds(SEEDS) {
-        let mut run = RightsRun::begin(seed, None);
+        let mut run = RightsRun::begin(seed, Shape::draw(seed), None);
         (0..STEPS - DIRECTED_STEPS).for_each(|_| run.step());
         restart_with_fewer_topics(&mut run);
         exercised.add(&mut run);
@@ -107,7 +108,7 @@ fn restart_with_fewer_topics(run: &mut RightsRun) {
 /// A server that refuses everything violates no right. So a user with wide permissions goes on until each kind of
 /// request has succeeded.
 fn exercise_the_rest(exercised: &mut ExercisedKinds) -> RightsRun {
-    let mut run = RightsRun::begin(0, None);
+    let mut run = RightsRun::begin(0, Shape::draw(3), None);
     run.widen_rights();
     for round in 0..EXTRA_ROUNDS_MAX {
         let missing = exercised.missing();
@@ -159,9 +160,9 @@ impl ExercisedKinds {
 
 #[test]
 fn a_seed_repeats_its_run() {
-    let _process = share_process();
+    let _process = own_process();
     let [first, second] = [(); 2].map(|()| {
-        let mut run = RightsRun::begin(0, None);
+        let mut run = RightsRun::begin(0, Shape::draw(5), None);
         (0..150).for_each(|_| run.step());
         std::mem::take(&mut run.story)
     });
@@ -195,7 +196,7 @@ fn run_with(
 
 #[test]
 fn outside_users_get_the_answers_of_stored_ones() {
-    let _process = share_process();
+    let _process = own_process();
     let mut interfaces = Interface::all();
     interfaces.retain(|it| !it.is_rocketmq() && !it.is_http());
     let mut failures = Vec::new();
@@ -217,7 +218,7 @@ fn outside_users_get_the_answers_of_stored_ones() {
 /// There, they cannot make bridges, so their answers differ.
 #[test]
 fn outside_users_do_not_exceed_their_rights_over_http() {
-    let _process = share_process();
+    let _process = own_process();
     let interfaces = [
         Interface::Management,
         Interface::ActivemqApi,
@@ -266,8 +267,8 @@ fn the_judge_catches_planted_permissions() {
     use Interface::{Amqp, Remoting, Stomp, Stream};
     use PlantedRight::{Everywhere, NoAcl, NoRevocation, NoTopicPermissions, OtherVhost};
     use RightsRule::{Accepted, Changed, Created, Deleted, Delivered, NameShown, Removed, Stored};
-    let _process = share_process();
-    let mut run = RightsRun::begin(0, None);
+    let _process = own_process();
+    let mut run = RightsRun::begin(0, Shape::PLAIN, None);
     for interface in Interface::all() {
         assert_caught(
             &mut run,
@@ -298,7 +299,7 @@ fn the_judge_catches_planted_permissions() {
 
 #[test]
 fn the_judge_catches_a_planted_configuration() {
-    let _process = share_process();
+    let _process = own_process();
     for (fault, interface, rule) in [
         (
             PlantedRight::NoEntries,
@@ -312,7 +313,7 @@ fn the_judge_catches_a_planted_configuration() {
         ),
     ] {
         // This seed has authorization entries.
-        let mut run = RightsRun::begin(2, Some(fault));
+        let mut run = RightsRun::begin(2, Shape::PLAIN, Some(fault));
         assert_caught(&mut run, fault, &[interface], &[rule]);
     }
 }
@@ -320,7 +321,8 @@ fn the_judge_catches_a_planted_configuration() {
 /// Random rights seldom cover a session's queue for reading only.
 #[test]
 fn a_user_who_only_reads_ends_no_session_of_another() {
-    let mut run = RightsRun::begin(0, None);
+    let _process = own_process();
+    let mut run = RightsRun::begin(0, Shape::draw(4), None);
     run.forbid_configuring();
     for _ in 0..12 {
         (0..12).for_each(|_| run.step_with_wide_rights(Interface::Mqtt));

@@ -38,9 +38,11 @@ pub fn install(server: &TestedServer, users: &[ModelUser], origin: RightsOrigin)
             .into(),
         ..LoginsConfig::default()
     };
-    let service = &server.control.logins;
-    let chains = service.prepare_with(&config, |_| Ok(Arc::clone(&backend)));
-    service.install(chains.unwrap());
+    for node in &server.nodes {
+        let service = &node.services().1.logins;
+        let chains = service.prepare_with(&config, |_| Ok(Arc::clone(&backend)));
+        service.install(chains.unwrap());
+    }
 }
 
 impl ModelBackend {

@@ -18,6 +18,7 @@ use crate::clients::management::publication;
 use crate::clients::mqtt::MqttActor;
 use crate::clients::{self, RandomClient};
 use crate::interface::Interface;
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer};
 
 /// Prints every step.
@@ -78,8 +79,8 @@ pub struct RightsRun {
 }
 
 impl RightsRun {
-    pub fn begin(seed: u64, fault: Option<PlantedRight>) -> RightsRun {
-        RightsRun::begin_with(seed, fault, None)
+    pub fn begin(seed: u64, shape: Shape, fault: Option<PlantedRight>) -> RightsRun {
+        RightsRun::begin_with(seed, shape, fault, None)
     }
 
     /// A run whose steps are the same for each origin. Rights do not change in it.
@@ -88,7 +89,7 @@ impl RightsRun {
         origin: RightsOrigin,
         interfaces: &[Interface],
     ) -> RightsRun {
-        let mut run = RightsRun::begin_with(seed, None, Some(origin));
+        let mut run = RightsRun::begin_with(seed, Shape::draw(seed), None, Some(origin));
         (run.interfaces, run.actors.1) = (weighted(interfaces), &[]);
         run.chance.has_bridges = false;
         run.chance.has_own_user_ids = false;
@@ -98,6 +99,7 @@ impl RightsRun {
 
     fn begin_with(
         seed: u64,
+        shape: Shape,
         fault: Option<PlantedRight>,
         origin: Option<RightsOrigin>,
     ) -> RightsRun {
@@ -122,7 +124,7 @@ impl RightsRun {
             },
             None => user.clone(),
         }));
-        let server = TestedServer::start(&configuration(&stored, fault));
+        let server = TestedServer::start(shape, &configuration(&stored, fault)).through_follower();
         let mut setup = SetupClients::open(&server);
         setup.furnish(&server);
         stored.iter().for_each(|user| setup.set_rights(user, fault));

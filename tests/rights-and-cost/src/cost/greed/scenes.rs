@@ -14,6 +14,7 @@ use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::cost::{allocator, declare_queues, take_traffic};
 use crate::interface::Interface;
+use crate::shape::Shape;
 use crate::tested_server::OPERATOR;
 
 /// A message of this size fits a frame of the stream protocol, and the window of gRPC.
@@ -108,9 +109,10 @@ impl Scene {
         self,
         interface: Interface,
         seed: u64,
+        shape: Shape,
         omission: Option<Omission>,
     ) -> Result<(), String> {
-        let (stage, chance) = (&mut Stage::new(interface), &mut Chance::new(seed));
+        let (stage, chance) = (&mut Stage::new(shape, interface), &mut Chance::new(seed));
         if self == Scene::Burst {
             bind_queues(stage);
         }
@@ -286,7 +288,7 @@ fn fill(
     begin: fn(&mut TopicClient) -> bool,
     request: impl Fn(&mut TopicClient) -> bool,
 ) -> Result<(), String> {
-    let (mailbox, times) = (stage.server.mailbox.clone(), 20 + chance.below(40));
+    let (probe, times) = (stage.server.probe.clone(), 20 + chance.below(40));
     let (limit, mut stopped) = (stage.limit_bytes, 0);
     while stopped < 8 && allocator::so_far().peak_bytes <= limit {
         if stage.crowd.len() > CONNECTIONS_MAX {
@@ -297,7 +299,7 @@ fn fill(
                 && (0..times).all(|_| {
                     // Below this, no request may be left waiting.
                     if allocator::live_bytes() > limit / 4 {
-                        client.wire().lose_patience(&mailbox);
+                        client.wire().lose_patience(&probe);
                     }
                     take_traffic(client.actor());
                     request(client)
@@ -394,11 +396,11 @@ fn send_keys(stage: &mut Stage) -> Result<(), String> {
     // Busy publishers also fill the buffers and the cache of the log, which no holder pays for.
     stage.narrow(24 * MB);
     declare_hoard(stage, &json!({"x-message-deduplication": true}));
-    let (mailbox, limit) = (stage.server.mailbox.clone(), stage.limit_bytes);
+    let (probe, limit) = (stage.server.probe.clone(), stage.limit_bytes);
     let is_within = || allocator::so_far().peak_bytes <= limit;
     while is_within() && blocked_users(stage) == 0 {
         let client = stage.connect().ok_or("a login is refused")?;
-        client.wire().lose_patience(&mailbox);
+        client.wire().lose_patience(&probe);
         while is_within() && client.send_keys(4_000) {
             take_traffic(client.actor());
         }

@@ -14,11 +14,14 @@ use crate::clients::RandomClient;
 use crate::clients::management::ManagementActor;
 use crate::cost::allocator;
 use crate::interface::Interface;
+use crate::shape::Shape;
 use crate::tested_server::{OPERATOR, TestedServer, user_section};
 
 /// All clients of the greedy user have this topic.
 pub const TOPIC: &str = "hoard";
 const BYSTANDER: &str = "bob";
+/// What an idle node without workers takes.
+const PLAIN_IDLE_BYTES: usize = 1_300_000;
 /// What takes longer will never happen.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -29,15 +32,17 @@ pub struct Stage {
     pub interface: Interface,
     /// For the allocator's count.
     pub limit_bytes: usize,
+    /// What its idle workers and links take. It is part of the limit, but not of a narrowed one.
+    shape_bytes: usize,
     ballast: Option<MemoryCharge>,
     turn: LargestTurn,
     connections: usize,
 }
 
 impl Stage {
-    pub fn new(interface: Interface) -> Stage {
+    pub fn new(shape: Shape, interface: Interface) -> Stage {
         let users = [GREEDY, BYSTANDER].map(|name| user_section(name, &["management".into()]));
-        let server = TestedServer::start(&users.concat());
+        let server = TestedServer::start(shape, &users.concat());
         server.inspect(|view| {
             let before = view.config.clone();
             view.config.limits.memory_bytes = Some(LIMIT_BYTES as u64);
@@ -54,11 +59,18 @@ impl Stage {
             operator.must("PUT", &format!("/troika/groups/%2F/{name}"), &json!({}));
         }
         operator.wire().close();
+        // A member has made a slow hash of its settings.
+        allocator::forget_peak();
         Stage {
             crowd: Vec::new(),
             server,
             interface,
             limit_bytes: LIMIT_BYTES,
+            shape_bytes: if shape == Shape::PLAIN {
+                0
+            } else {
+                allocator::live_bytes().saturating_sub(PLAIN_IDLE_BYTES)
+            },
             ballast: None,
             turn: LargestTurn::default(),
             connections: 0,
@@ -73,7 +85,7 @@ impl Stage {
             .inspect(|view| view.event_loop.engine.topology().memory().clone());
         let holder = account.holder("ballast", NamespaceId::DEFAULT);
         self.ballast = Some(holder.charge(MemoryKind::Stored, 39 * MB as u64));
-        self.limit_bytes = limit_bytes;
+        self.limit_bytes = limit_bytes + self.shape_bytes;
     }
 
     /// Turns count from now on.
@@ -192,7 +204,8 @@ impl Stage {
             operator.must("DELETE", &format!("/queues/%2F/{name}"), &Value::Null);
         }
         // The idle server, its caches, and tables that have grown are left.
-        let is_free = self.until(|stage| allocator::live_bytes() <= stage.limit_bytes / 3);
+        let left_max = self.shape_bytes + (self.limit_bytes - self.shape_bytes) / 3;
+        let is_free = self.until(|_| allocator::live_bytes() <= left_max);
         self.check_bounds()?;
         let left = allocator::live_bytes();
         is_free
