@@ -1,9 +1,9 @@
-//! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `fuzz`, `soak`, `differential` and `dist`.
+//! The project's own commands: `cargo xtask quick`, `check`, `test`, `ci`, `bench`, `fuzz`, `soak` and others.
 //!
 //! `check` runs no tests: format, lints and tidy. `test` runs the Rust tests of the workspace beside a few
 //! scenarios of crate `conformance` with real clients; a higher tier adds the other scenarios, and the checks of the
-//! console's sources and of the packages. `ci` adds the lints. What fails does not end the run. Its last
-//! lines are the slowest tests, the times of its phases and the totals.
+//! console's sources and of the packages. `ci` begins with `quick`, and adds the lints. Only a failure of `quick` ends
+//! the run. Its last lines are the slowest tests, the times of its phases and the totals.
 //! Nothing is skipped silently: root installs missing tools from Debian packages, and the run lists each
 //! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
 //! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
@@ -31,26 +31,27 @@ mod tidy;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use test::TestScope;
-
-const USAGE: &str = "usage: cargo xtask check|lint
-       cargo xtask test|ci [--short|--ci|--all|--long] [--filter TEXT] [--io-threads on|off|auto] [--jobs N]
+const USAGE: &str = "usage: cargo xtask quick|check|lint
+       cargo xtask test|ci [--short|--ci|--all|--long] [--filter TEXT] [--io-threads 0|2|8|auto] [--jobs N]
                            [--resume FILE]
+       cargo xtask test --failed
        cargo xtask hot-functions
 
+quick   format, tidy, and the tests of the architecture, the manual and these commands
 check   cargo fmt --check, clippy and cargo doc with warnings denied, tidy, lint
 lint    the linters of the other languages
 test    runs a tier of tests; each tier includes those before it
-        --short        the default: the Rust tests, and a few scenarios with foreign clients
-        --ci           every scenario with one client version, \"console build\", \"packages\" and \"containers\"
+        --short        the default: unit tests, transcripts, regression seeds, and a few scenarios with real clients
+        --ci           the other Rust tests, the scenarios, \"console build\", \"packages\" and \"containers\"
         --all          all client versions, the foreign Rust suites, \"cargo doc\", more seeds and rounds
-        --long         a release build, hours of faults, thousands of simulated nodes,
+        --long         a release build, hours of faults, thousands of simulated nodes, \"last release\",
                        \"instructions per message\", \"hot functions\" and \"cargo install\"
         --filter X     the tests of --all with X in their name; a whole name finds a test of any tier
-        --io-threads   the mode of all scenarios' servers; by default, half of them have I/O threads
+        --io-threads   their number in all servers; by default, each test draws 0, 2 or 8
         --jobs N       scenarios side by side
         --resume F     leaves out what this file lists as passed, and adds to it
-ci      test --ci, format, clippy and lint, side by side; a test that this machine cannot run fails it
+        --failed       repeats what has not passed in the last run
+ci      quick, and then test --ci, clippy and lint side by side; a test that this machine cannot run fails it
 hot-functions   lists the functions of a busy server, which are linked next to each other";
 
 fn main() -> ExitCode {
@@ -59,8 +60,8 @@ fn main() -> ExitCode {
     let verdict = match words.split_first() {
         Some((&"check", [])) => check(),
         Some((&"lint", [])) => lint::run(),
-        Some((&"test", rest)) => test::run(rest, TestScope::Tests),
-        Some((&"ci", rest)) => test::run(rest, TestScope::Everything),
+        Some((&("test" | "ci"), ["--failed"])) => test::repeat_failed(),
+        Some((&("test" | "ci"), _) | (&"quick", [])) => test::run(&words),
         Some((&"part", [name, troika])) => test::run_part(name, troika),
         Some((&"bench", rest)) => bench::run(rest),
         Some((&"fuzz", rest)) => fuzz::run(rest),

@@ -12,15 +12,15 @@ use conformance::{process, random};
 use crate::peers::brokers::troika_binary;
 
 pub const USAGE: &str = "       cargo xtask soak [--days N] [--seed N] [--layout single|cluster]
-                        [--io-threads on|off|auto] [--troika FILE]";
+                        [--io-threads 0|2|8|auto] [--troika FILE]";
 
 pub const HELP: &str =
     "soak    months of traffic, bursts and faults in minutes, on small disks; draws them in target/soak
         --days N     simulated days (365)
         --seed N     repeats the incidents of an earlier run
         --layout X   only one node, or only three
-        --io-threads the mode of the servers (auto)
-        --troika F   an existing binary instead of a new release build";
+        --io-threads their number in the servers (8)
+        --troika F   an existing binary instead of a release build with the packages' allocator";
 
 const LAYOUTS: [(&str, SoakLayout); 2] = [
     ("single", SoakLayout::Single),
@@ -31,7 +31,7 @@ const DISK_MEGABYTES: u64 = 400;
 pub fn run(words: &[&str]) -> Result<(), String> {
     let (mut days, mut seed) = (365, random::new_seed());
     let (mut layouts, mut given) = (LAYOUTS.to_vec(), None);
-    let mut io_threads = IoThreads::Auto;
+    let mut io_threads = IoThreads::Eight;
     for option in words.chunks(2) {
         let wrong = || format!("wrong argument \"{}\"\n{USAGE}", option.join(" "));
         match *option {
@@ -47,7 +47,10 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         }
     }
     rights::acquire()?;
-    let binary = troika_binary(given.as_deref())?;
+    let binary = match given {
+        Some(given) => troika_binary(Some(&given))?,
+        None => build_with_packaged_allocator()?,
+    };
     let mut verdict = Ok(());
     for (name, layout) in layouts {
         let dir = crate::target().join("soak").join(name);
@@ -79,4 +82,26 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         }
     }
     verdict
+}
+
+/// The binary leaves cargo's directory, where it would pass for an ordinary release build.
+fn build_with_packaged_allocator() -> Result<PathBuf, String> {
+    crate::cargo(&[
+        "build",
+        "--quiet",
+        "--release",
+        "--package=troika",
+        "--features=mimalloc",
+    ])?;
+    let (built, dir) = (
+        crate::target().join("release/troika"),
+        crate::target().join("soak"),
+    );
+    let binary = dir.join("troika");
+    // A rename does nothing if both names are links to one file.
+    let _ = fs::remove_file(&binary);
+    fs::create_dir_all(&dir)
+        .and_then(|()| fs::rename(&built, &binary))
+        .map_err(|error| format!("{}: {error}", binary.display()))?;
+    Ok(binary)
 }

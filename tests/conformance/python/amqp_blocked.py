@@ -9,7 +9,8 @@ from scenario import run
 
 def publishers_are_blocked_until_consumers_have_drained(s):
     queue = s.name("blocked")
-    hog = Hog(s, queue, auto_delete=True)
+    # A cluster logs the messages of an auto-delete queue, so they would not fill the memory.
+    hog = Hog(s, queue, auto_delete="follower" not in s.args)
     hog.fill()
     publisher, told = hog.connection, hog.told
     # Those before it have ended by themselves.

@@ -106,7 +106,7 @@ def queues_are_refused_near_the_limit(s):
         for queue in KEYED:
             channel.queue_declare(queue, durable=True, arguments={"x-message-deduplication": True})
             channel.queue_bind(queue, "amq.fanout")
-    s.operate("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "64MB")
+    s.operate_everywhere("rabbitmqctl", "set_vm_memory_high_watermark", "absolute", "64MB")
     declare_until_refused(s)
     s.ok("queues with large arguments are refused near the limit")
 

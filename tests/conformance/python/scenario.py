@@ -47,6 +47,11 @@ class Scenario:
         print("OPERATE", *words, flush=True)
         self.equal("DONE", sys.stdin.readline().strip(), "the harness's answer")
 
+    def operate_everywhere(self, *words):
+        """The same at each node of a cluster."""
+        print("EVERYWHERE", *words, flush=True)
+        self.equal("DONE", sys.stdin.readline().strip(), "the harness's answer")
+
     def rabbitmqctl(self, *words, warning=None):
         """Runs the server's `rabbitmqctl`, and returns what it prints."""
         done = subprocess.run([self.args["troikactl"], "--quiet", *words], capture_output=True, text=True)

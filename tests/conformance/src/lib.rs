@@ -18,7 +18,7 @@
 //! Protocol between harness and program: arguments are `key=value` words; the program prints `ok …`
 //! after each step, and exits with 0 if it passed. When it prints `KILL ME`, the harness kills the server
 //! with SIGKILL, starts it again, and answers with the line `RESTARTED`. After `OPERATE WORDS` it
-//! runs `troika WORDS` for the server, and answers `DONE`.
+//! runs `troika WORDS` for the server, and answers `DONE`. `EVERYWHERE WORDS` does so for each node.
 //!
 //! `troika-lossy-disk`, of crate `lossy-disk`, is the same server on a disk where a kill loses the same
 //! data as a power failure.
@@ -49,6 +49,7 @@ pub mod process;
 pub mod program;
 pub mod progress;
 pub mod random;
+pub mod releases;
 pub mod resume;
 pub mod run;
 pub mod scenarios;

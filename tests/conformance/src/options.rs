@@ -64,7 +64,7 @@ const ROUNDS_FULL_LONG: u32 = 10;
 
 pub const USAGE: &str =
     "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--rounds N] [--list] [--resume FILE]
-                   [--short | --ci | --all | --long] [--io-threads on|off|auto] [--install] [--servers]
+                   [--short | --ci | --all | --long] [--io-threads 0|2|8|auto] [--install] [--servers]
                    [--peer amqp=PORT,openwire=PORT,nameserver=PORT] [--peer-restart COMMAND]";
 
 impl ConformanceOptions {

@@ -25,7 +25,7 @@ const SHOWN_LINES_MAX: usize = 60;
 const LAST_WORDS_LIMIT: Duration = Duration::from_secs(2);
 
 /// The first words of the lines with which a scenario's program ends a step.
-const STEPS: [&str; 10] = [
+const STEPS: [&str; 11] = [
     "ok",
     "passed",
     "same",
@@ -36,6 +36,7 @@ const STEPS: [&str; 10] = [
     "STOP",
     "LIST",
     "OPERATE",
+    "EVERYWHERE",
 ];
 
 /// Nearly every program uses this class of `pika`, which is deprecated since 1.5. Any other warning

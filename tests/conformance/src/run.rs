@@ -40,13 +40,15 @@ pub struct CaseTotals {
 /// one core.
 const LOADED_JOBS: usize = 2;
 
-/// The scenarios that the options select, each with the mode of its servers.
+/// The scenarios that the options select and that have not passed before, each with the mode of its servers.
 pub fn chosen(options: &ConformanceOptions) -> VecDeque<Case> {
     let filter = options.filter.as_deref().unwrap_or_default();
     let mut cases = scenarios::cases();
     cases.retain(|case| {
         case.name == filter || (case.tier <= options.tier && case.name.contains(filter))
     });
+    let passed = options.passed.names();
+    cases.retain(|case| !passed.contains(&case.name));
     if options.peer.is_some() {
         return cases.into_iter().filter(Case::suits_peers).collect();
     }
@@ -87,8 +89,8 @@ pub fn install(options: &ConformanceOptions) -> Result<(), String> {
 
 /// Runs all scenarios that the options select.
 pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
-    let mut cases = chosen(options);
-    if cases.is_empty() {
+    let cases = chosen(options);
+    if cases.is_empty() && options.passed.names().is_empty() {
         return Err("no scenario has such a name; --list shows them, and --long has more".into());
     }
     if options.list {
@@ -100,12 +102,7 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
             ..CaseTotals::default()
         });
     }
-    let all = cases.len();
-    cases.retain(|case| !options.passed.contains(&case.name));
     prepare_machine(&cases)?;
-    if cases.len() < all {
-        println!("{} scenarios have passed before", all - cases.len());
-    }
     if options.tier == Tier::Long && cases.iter().any(|case| case.is_through_follower) {
         println!("{}", scenarios::follower::left_out());
     }
@@ -472,6 +469,10 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
                 ProgramEvent::Line(line) if line.starts_with("OPERATE ") => {
                     let words: Vec<&str> = line.split(' ').skip(1).collect();
                     server.operate(&words)?;
+                    running[at].send_line("DONE");
+                }
+                ProgramEvent::Line(line) if line.starts_with("EVERYWHERE ") => {
+                    server.operate_everywhere(&Vec::from_iter(line.split(' ').skip(1)))?;
                     running[at].send_line("DONE");
                 }
                 ProgramEvent::Line(_) => {}

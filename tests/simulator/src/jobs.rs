@@ -295,7 +295,7 @@ fn random_scenarios() {
         "lead",
         "repeated",
     ];
-    run_all(0..12, &[], &expected, "jobs", |seed| {
+    run_all(0..12, &expected, "jobs", |seed| {
         let setup = match seed % 3 {
             0 => SimSetup::Cluster(ALL_DATA),
             _ => SimSetup::Single,

@@ -89,12 +89,11 @@ fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
     run_on(SimSetup::Single, seed, bug).map_err(|failure| format!("seed {seed}: {failure}"))
 }
 
-/// Runs the scenarios of the selected seeds or of `ordinary`, and the regression seeds `kept`. A
+/// Runs the scenarios of the selected seeds or of `ordinary`. A
 /// default run must contain all `expected` events, and goes beyond [`support::tiered_seeds`] only
 /// while one is missing. `test` is the test's name for the command that repeats a seed.
 fn run_all(
     ordinary: Range<u64>,
-    kept: &[u64],
     expected: &[&'static str],
     test: &str,
     tell: impl Fn(u64) -> Result<SimCounters, String> + RefUnwindSafe,
@@ -104,10 +103,8 @@ fn run_all(
     let seeds = support::seeds(ordinary.clone());
     let mut required = support::tiered_seeds(ordinary.clone());
     required.end = required.end.max(required.start + SEEDS_MIN);
-    let others = seeds.clone().filter(|seed| !kept.contains(seed));
-    for seed in kept.iter().copied().chain(others) {
-        let is_required = kept.contains(&seed) || required.contains(&seed);
-        if !is_required && counts.missing(expected).is_empty() {
+    for seed in seeds.clone() {
+        if !required.contains(&seed) && counts.missing(expected).is_empty() {
             break;
         }
         // Catches panics, to print the seed.
@@ -141,14 +138,18 @@ fn assert_detected(
 }
 
 #[test]
+fn regression_seeds() {
+    for seed in REGRESSION_SEEDS {
+        println!("seed {seed}");
+        run(seed, InjectedBug::NoBug).unwrap();
+    }
+}
+
+#[test]
 fn random_scenarios() {
-    run_all(
-        SEEDS,
-        &REGRESSION_SEEDS,
-        &EXPECTED,
-        "-- --exact random_scenarios",
-        |seed| run(seed, InjectedBug::NoBug),
-    );
+    run_all(SEEDS, &EXPECTED, "-- --exact random_scenarios", |seed| {
+        run(seed, InjectedBug::NoBug)
+    });
 }
 
 #[test]

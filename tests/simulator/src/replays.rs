@@ -343,7 +343,7 @@ impl ReplayScenario {
 #[test]
 fn random_scenarios() {
     let expected = ["change of the lead", "crash", "interrupted replay", "lead"];
-    run_all(0..12, &[], &expected, "replays", |seed| {
+    run_all(0..12, &expected, "replays", |seed| {
         let setup = match seed % 3 {
             0 => SimSetup::Cluster(ALL_DATA),
             _ => SimSetup::Single,

@@ -628,7 +628,7 @@ fn random_scenarios() {
         "subscriber is current",
         "unsynced command lost",
     ];
-    run_all(0..12, &[], &expected, "retained", |seed| {
+    run_all(0..12, &expected, "retained", |seed| {
         run(seed, InjectedBug::NoBug)
     });
 }

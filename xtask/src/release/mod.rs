@@ -13,7 +13,9 @@ use std::fs::{self, File, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Instant;
+use std::{iter, thread};
 
 use conformance::process::output;
 use conformance::toolchain::CANNOT_RUN;
@@ -31,7 +33,7 @@ pub const HELP: &str =
         --only X        the steps with X in their name
         --again         repeats those steps from their beginning, even if they have passed
         --table         runs nothing
-        --troika F      an existing release build for the upgrades, the soak and the benchmarks
+        --troika F      an existing release build for the benchmarks
         --profile F     for the packages, that of an attempt that has failed after recording it
         --advisories D  a copy of RustSec's database; without it, that step fetches one if it can";
 
@@ -76,22 +78,20 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     if chosen.is_empty() {
         return Err(format!("no step is named like \"{}\"", options.only));
     }
-    let mut record = Record::open(dir.join("record.json"))?;
-    for step in chosen.iter().filter(|_| !options.runs_nothing) {
-        let Some(_claim) = claim(&dir, &step.name)? else {
-            continue;
-        };
-        record.refresh()?;
-        if options.is_repeated {
-            record.forget(&step.name);
-            // A first run has none.
-            let _ = fs::remove_file(file_of(&dir, &step.name, "passed"));
-        }
-        if record.outcome(&step.name) != Outcome::Passed {
-            run_step(step, &checked_commit()?, &dir, &mut record)?;
-        }
+    let groups = chosen.chunk_by(|a, b| a.needs_one_core && b.needs_one_core);
+    for group in groups.filter(|_| !options.runs_nothing) {
+        let waiting = Mutex::new(group.iter());
+        let next = || waiting.lock().expect("no panic").next();
+        let work = || iter::from_fn(next).try_for_each(|step| take_step(step, &options, &dir));
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        thread::scope(|scope| {
+            let threads = Vec::from_iter((0..cores).map(|_| scope.spawn(work)));
+            threads
+                .into_iter()
+                .try_for_each(|it| it.join().expect("no panic"))
+        })?;
     }
-    record.refresh()?;
+    let record = Record::open(dir.join("record.json"))?;
     let names = all.iter().map(|step| &*step.name);
     println!("\n{}", record.table(names));
     let is_open = |it| !matches!(it, Outcome::Passed | Outcome::CannotRun);
@@ -99,6 +99,23 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         true => Err(String::new()),
         false => Ok(()),
     }
+}
+
+/// Runs a step, unless it has passed or another run has it.
+fn take_step(step: &Step, options: &ReleaseOptions<'_>, dir: &Path) -> Result<(), String> {
+    let Some(_claim) = claim(dir, &step.name)? else {
+        return Ok(());
+    };
+    let mut record = Record::open(dir.join("record.json"))?;
+    if options.is_repeated {
+        record.forget(&step.name);
+        // A first run has none.
+        let _ = fs::remove_file(file_of(dir, &step.name, "passed"));
+    }
+    if record.outcome(&step.name) != Outcome::Passed {
+        run_step(step, &checked_commit()?, dir, &mut record)?;
+    }
+    Ok(())
 }
 
 /// A step that is no command of its own.
@@ -147,7 +164,7 @@ fn run_step(step: &Step, commit: &str, dir: &Path, record: &mut Record) -> Resul
         true => Outcome::Passed,
         false => Outcome::Failed,
     };
-    println!("   {}", outcome.name());
+    println!("   {}: {}", step.name, outcome.name());
     record.end(&step.name, outcome, began.elapsed(), prevented)
 }
 

@@ -45,7 +45,7 @@ impl Record {
     }
 
     /// Reads what other runs have added.
-    pub fn refresh(&mut self) -> Result<(), String> {
+    fn refresh(&mut self) -> Result<(), String> {
         let steps = match fs::read(&self.file) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(std::io::Error::from),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(json!({})),

@@ -3,20 +3,25 @@
 //! ```text
 //! harness ─┬─ server ──────────┬─ scenarios
 //!          │                   ├─ build of the Rust tests ─┬─ Rust tests
-//!          │                   │                           └─ format and lints (`ci` only)
+//!          │                   │                           └─ lints (`ci` only)
 //!          └─ foreign clients ─┴─ parts: console, packages, `cargo doc`
 //! ```
 //!
+//! In `ci`, the quick checks precede all this.
 //! The [`Tier`] selects scenarios, parts and seeds. Scenarios mostly wait, so they start first. Compilers and lints
 //! get the time that they leave.
 //! All tests use the same unoptimized server. With `--long`, scenarios and packages use a release build.
 
 mod container_trials;
 mod failures;
+mod last_release;
+mod last_run;
 mod options;
 mod parts;
 mod phases;
 mod rust_tests;
+mod rust_tiers;
+mod seeds;
 mod selection;
 mod slowest;
 
@@ -29,17 +34,19 @@ use conformance::toolchain::CANNOT_RUN;
 
 use crate::{CLIPPY, FORMAT, target, tidy};
 use failures::FailedScenarios;
-use options::TestOptions;
+use last_run::{LastRun, RunExtent};
+use options::{TestOptions, TestScope};
 use parts::TestPart;
 use phases::PhasePriority::{Low, Normal};
 use phases::{PhasePriority, TestPhase, TestPhases};
 use rust_tests::{RustTests, RustTotals};
 use slowest::TestTimes;
 
-pub use options::TestScope;
 pub use parts::run_part;
 
-const RUST_TESTS: &str = "Rust tests";
+const BUILD_SERVER: &str = "build the server";
+/// Their tests check the architecture and the manual, and are built in seconds.
+const QUICK_PACKAGES: [&str; 3] = ["xtask", "site", "conformance"];
 
 /// One run, and its results so far.
 struct TestRun<'a> {
@@ -52,45 +59,104 @@ struct TestRun<'a> {
     scenario_totals: Mutex<Option<(u32, u32)>>,
 }
 
-pub fn run(words: &[&str], scope: TestScope) -> Result<(), String> {
-    let options = TestOptions::parse(words, scope)?;
-    tidy()?;
+/// `words` begin with `quick`, `test` or `ci`.
+pub fn run(words: &[&str]) -> Result<(), String> {
+    let options = TestOptions::parse(&words[1..], TestScope::of(words[0]))?;
+    let extent = if options.filter.is_some() || options.scope == TestScope::Quick {
+        RunExtent::Narrow
+    } else {
+        RunExtent::Whole
+    };
+    run_recorded(&LastRun::begin(&target(), extent, words)?, words)
+}
+
+pub fn repeat_failed() -> Result<(), String> {
+    let unfinished = LastRun::unfinished(&target());
+    if unfinished.is_empty() {
+        println!("no failed run is on record");
+    }
+    for (record, words) in unfinished {
+        println!(
+            "repeating what has not passed in `cargo xtask {}`",
+            words.join(" ")
+        );
+        run_recorded(&record, &Vec::from_iter(words.iter().map(String::as_str)))?;
+    }
+    Ok(())
+}
+
+fn run_recorded(record: &LastRun, words: &[&str]) -> Result<(), String> {
+    let passed = record.passed().display().to_string();
+    // A later `--resume` replaces this one.
+    let arguments = [&["--resume", &passed], &words[1..]].concat();
     let run = TestRun {
-        options,
+        options: TestOptions::parse(&arguments, TestScope::of(words[0]))?,
         phases: TestPhases::new(),
         rust: Mutex::default(),
         times: Mutex::default(),
         failures: Mutex::default(),
         scenario_totals: Mutex::default(),
     };
-    let has_others = run.all_phases()?;
-    run.finish(has_others)
+    tidy()?;
+    if run.options.scope != TestScope::Tests {
+        run.quick_checks()?;
+    }
+    if run.options.scope != TestScope::Quick && run.phases.failed().is_empty() {
+        run.all_phases()?;
+    }
+    if run.failed().is_empty() {
+        let has_run = !run.options.passed.names().is_empty() || !run.phases.prevented().is_empty();
+        record.remove();
+        if let Some(text) = run.options.filter.filter(|_| !has_run) {
+            return Err(format!(
+                "no test is named like \"{text}\"; a long test needs --long, or its whole name"
+            ));
+        }
+    }
+    run.finish()
 }
 
 impl TestRun<'_> {
-    /// Returns whether anything but Rust tests was chosen.
-    fn all_phases(&self) -> Result<bool, String> {
+    fn quick_checks(&self) -> Result<(), String> {
+        let rust = RustTests::choose(&self.options, |package| QUICK_PACKAGES.contains(&package))?;
+        thread::scope(|threads| {
+            threads.spawn(|| {
+                self.phases
+                    .run("format", Normal, |phase| phase.show("cargo", FORMAT))
+            });
+            self.phases.run("quick tests", Normal, |phase| {
+                rust.run(phase, rust.build(phase)?, &self.rust)
+            });
+        });
+        Ok(())
+    }
+
+    fn all_phases(&self) -> Result<(), String> {
         let (options, phases) = (&self.options, &self.phases);
-        let rust = RustTests::choose(options.filter, options.tier)?;
+        let rust = RustTests::choose(options, |_| true)?;
         let servers = phases.run("build the harness", Normal, |phase| self.servers(phase));
         let mut servers = servers.ok_or("no test has run")?;
         let has_scenarios = !servers.is_empty();
         let (last_parts, parts): (Vec<&TestPart>, _) = parts::all()
             .filter(|part| options.chooses(part))
             .partition(|part| part.runs_alone);
-        if parts.iter().any(|part| part.needs_server) {
+        if parts
+            .iter()
+            .chain(&last_parts)
+            .any(|part| part.needs_server)
+        {
             servers.push("troika".into());
         }
         thread::scope(|threads| {
             let clients = threads.spawn(|| {
-                if options.filter.is_none() {
+                if options.filter.is_none() && has_scenarios {
                     let words = [&options.harness_words[..], &["--install"]].concat();
                     let install = |phase: &TestPhase| phase.show(harness(), &words);
                     phases.run("install foreign clients", Normal, install);
                 }
             });
             let build = |phase: &TestPhase| self.build_servers(phase, &servers);
-            if !servers.is_empty() && phases.run("build the server", Normal, build).is_none() {
+            if !servers.is_empty() && phases.run(BUILD_SERVER, Normal, build).is_none() {
                 return;
             }
             if has_scenarios {
@@ -101,8 +167,10 @@ impl TestRun<'_> {
             clients.join().expect("no panic");
             self.parts(&parts);
         });
-        self.parts(&last_parts);
-        Ok(has_scenarios || !parts.is_empty() || !last_parts.is_empty())
+        if !phases.failed().contains(&BUILD_SERVER) {
+            self.parts(&last_parts);
+        }
+        Ok(())
     }
 
     /// Builds the harness, and returns the packages with the servers that the chosen scenarios start.
@@ -156,20 +224,17 @@ impl TestRun<'_> {
         } else {
             Low
         };
-        let programs = match rust.is_empty() || self.options.passed.contains(RUST_TESTS) {
-            true => None,
-            false => phases.run("build the Rust tests", priority, |phase| rust.build(phase)),
-        };
+        let build = || phases.run("build the Rust tests", priority, |phase| rust.build(phase));
+        let programs = (!rust.is_empty()).then(build).flatten();
         thread::scope(|threads| {
             if let Some(programs) = programs {
                 let run = |phase: &TestPhase| rust.run(phase, programs, &self.rust);
-                threads.spawn(|| self.run_once(RUST_TESTS, Normal, run));
+                threads.spawn(|| phases.run("Rust tests", Normal, run));
             }
             if self.options.scope == TestScope::Everything {
-                phases.run("format", Low, |phase| phase.show("cargo", FORMAT));
-                phases.run("clippy", Low, |phase| phase.show("cargo", CLIPPY));
+                self.run_once("clippy", Low, |phase| phase.show("cargo", CLIPPY));
                 let xtask = target().join("debug").join("xtask");
-                phases.run("other lints", Low, |phase| phase.show(xtask, &["lint"]));
+                self.run_once("other lints", Low, |phase| phase.show(xtask, &["lint"]));
             }
         });
     }
@@ -189,26 +254,23 @@ impl TestRun<'_> {
         work: impl FnOnce(&TestPhase) -> Result<(), String>,
     ) {
         let is_whole = |phase: &TestPhase| work(phase).map(|()| phase.is_whole());
-        if self.phases.run(name, priority, is_whole) == Some(true) && self.options.filter.is_none()
+        if !self.options.passed.names().contains(name)
+            && self.phases.run(name, priority, is_whole) == Some(true)
         {
             self.options.passed.add(name);
         }
     }
 
+    fn failed(&self) -> Vec<&'static str> {
+        self.options
+            .scope
+            .failures(self.phases.failed(), &self.phases.prevented())
+    }
+
     /// Prints the summary. Its last lines are the totals.
-    fn finish(self, has_others: bool) -> Result<(), String> {
+    fn finish(self) -> Result<(), String> {
+        let (failed, prevented) = (self.failed(), self.phases.prevented());
         let rust = self.rust.into_inner().expect("no panic");
-        let (failed, prevented) = (self.phases.failed(), self.phases.prevented());
-        if let Some(text) = self.options.filter
-            && failed.is_empty()
-            && prevented.is_empty()
-            && rust.passed == 0
-            && !has_others
-        {
-            return Err(format!(
-                "no test is named like \"{text}\"; a long test needs --long, or its whole name"
-            ));
-        }
         let times = self.times.into_inner().expect("no panic");
         times.with(rust.times).print();
         self.phases.print();
@@ -219,14 +281,21 @@ impl TestRun<'_> {
                 .for_each(|test| println!("    {CANNOT_RUN}{test}"));
         }
         self.failures.into_inner().expect("no panic").print();
-        let failed = self.options.scope.failures(failed, &prevented);
+        if !rust.failed.is_empty() {
+            println!("failed Rust tests:\n  {}", rust.failed.join("\n  "));
+        }
         if !failed.is_empty() {
             println!("FAILED, see above: {}", failed.join(", "));
+            println!("`cargo xtask test --failed` repeats only what has not passed");
         }
         if let Some((passed, failed)) = self.scenario_totals.into_inner().expect("no panic") {
             println!("{passed} passed, {failed} failed");
         }
-        println!("rust tests: {} passed, {} failed", rust.passed, rust.failed);
+        println!(
+            "rust tests: {} passed, {} failed",
+            rust.passed,
+            rust.failed.len()
+        );
         failed.is_empty().then_some(()).ok_or_else(String::new)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use conformance::io_threads::IoThreads;
 use conformance::resume::PassedTests;
 use conformance::tier::Tier;
 
@@ -11,12 +12,22 @@ use crate::{USAGE, root, target};
 /// The command of a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum TestScope {
+    /// Format, tidy, and the tests that need no server.
+    Quick,
     Tests,
-    /// Tests, format and lints. Each test must run.
+    /// The quick checks, and then tests and lints. Each test must run.
     Everything,
 }
 
 impl TestScope {
+    pub fn of(command: &str) -> TestScope {
+        match command {
+            "quick" => TestScope::Quick,
+            "ci" => TestScope::Everything,
+            _ => TestScope::Tests,
+        }
+    }
+
     /// What fails a run that has these failed phases, and these tests that the machine cannot run.
     pub fn failures(
         self,
@@ -35,6 +46,7 @@ pub struct TestOptions<'a> {
     pub filter: Option<&'a str>,
     pub tier: Tier,
     pub passed: PassedTests,
+    pub io_threads: IoThreads,
     /// The arguments with which the harness chooses the scenarios of the run.
     pub harness_words: Vec<&'a str>,
 }
@@ -43,12 +55,20 @@ impl<'a> TestOptions<'a> {
     pub fn parse(words: &[&'a str], scope: TestScope) -> Result<TestOptions<'a>, String> {
         let (mut filter, mut tier, mut harness_words) = (None, None, Vec::new());
         let (mut passed, mut rest) = (PassedTests::default(), words.iter().copied());
+        let mut io_threads = IoThreads::Auto;
         while let Some(word) = rest.next() {
             let mut value = || rest.next().ok_or(format!("{word} needs a value\n{USAGE}"));
             match (word, Tier::from_flag(word)) {
                 (_, named @ Some(_)) => tier = tier.max(named),
                 ("--filter", _) => filter = Some(value()?),
-                ("--jobs" | "--io-threads", _) => harness_words.extend([word, value()?]),
+                ("--jobs", _) => harness_words.extend([word, value()?]),
+                ("--io-threads", _) => {
+                    io_threads = IoThreads::parse(value()?)?;
+                    harness_words.extend([word, io_threads.word()]);
+                }
+                ("--failed", _) => {
+                    return Err("--failed takes the other arguments from the last run".into());
+                }
                 ("--resume", _) => {
                     let file = value()?;
                     passed = PassedTests(Some(root().join(file)));
@@ -58,7 +78,7 @@ impl<'a> TestOptions<'a> {
             }
         }
         let tier = tier.unwrap_or(match (scope, filter) {
-            (TestScope::Tests, None) => Tier::Short,
+            (TestScope::Quick | TestScope::Tests, None) => Tier::Short,
             (TestScope::Everything, None) => Tier::Ci,
             (_, Some(_)) => Tier::All,
         });
@@ -72,13 +92,14 @@ impl<'a> TestOptions<'a> {
             filter,
             tier,
             passed,
+            io_threads,
             harness_words,
         })
     }
 
     pub fn chooses(&self, part: &TestPart) -> bool {
         part.tier <= self.tier
-            && !self.passed.contains(part.name)
+            && !self.passed.names().contains(part.name)
             && self.filter.is_none_or(|text| part.name.contains(text))
     }
 
@@ -103,10 +124,10 @@ mod tests {
         for (scope, words, scenarios, parts) in [
             (Tests, "", "--short", 0),
             (Tests, "--jobs 3", "--jobs 3 --short", 0),
-            (Tests, "--ci --io-threads on", "--io-threads on --ci", 2),
-            (Tests, "--all", "--all", 5),
+            (Tests, "--ci --io-threads on", "--io-threads 2 --ci", 2),
+            (Tests, "--all", "--all", 6),
             (Everything, "", "--ci", 2),
-            (Everything, "--all", "--all", 5),
+            (Everything, "--all", "--all", 6),
             (Tests, "--filter console", "--all --filter console", 1),
             (Tests, "--long", "--long", parts::ALL.len()),
         ] {

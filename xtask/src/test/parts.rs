@@ -2,7 +2,6 @@
 //! `xtask part NAME SERVER`, which gives it a priority and a CPU time.
 
 use std::path::Path;
-use std::process::Command;
 
 use conformance::tier::Tier;
 use conformance::toolchain::ScenarioNeed::{self, Namespaces, Tool};
@@ -10,7 +9,8 @@ use conformance::toolchain::{self, PrerequisiteError, rights, system};
 
 use super::container_trials::{self, TrialNeed};
 use super::phases::{PhasePriority, TestPhase};
-use crate::{apple, bench, console, hot_functions, lint, package, root};
+use super::{last_release, seeds};
+use crate::{apple, bench, console, hot_functions, lint, package};
 
 enum PartCheck {
     /// Gets the path of the server.
@@ -75,7 +75,7 @@ impl TestPart {
 }
 
 /// Without the trials of containers.
-pub static ALL: [TestPart; 11] = [
+pub static ALL: [TestPart; 13] = [
     // A registry closes the connections of a download that gets too little processor time.
     TestPart {
         priority: PhasePriority::Normal,
@@ -119,11 +119,15 @@ pub static ALL: [TestPart; 11] = [
     },
     TestPart {
         tier: Tier::Long,
-        ..TestPart::new("simulation of more seeds", |_| simulate())
+        ..TestPart::new("simulation of more seeds", |_| {
+            seeds::run_all(seeds::SIMULATIONS)
+        })
     },
     TestPart {
         tier: Tier::Long,
-        ..TestPart::new("properties of more seeds", |_| check_properties())
+        ..TestPart::new("properties of more seeds", |_| {
+            seeds::run_all(seeds::PROPERTIES)
+        })
     },
     TestPart {
         tier: Tier::Long,
@@ -136,6 +140,17 @@ pub static ALL: [TestPart; 11] = [
             Tool(system::GO),
         ],
         ..TestPart::new("lint canaries", |_| lint::canaries())
+    },
+    TestPart {
+        tier: Tier::All,
+        ..TestPart::new("drawn seeds", |_| seeds::run_drawn())
+    },
+    TestPart {
+        priority: PhasePriority::Normal,
+        needs_server: true,
+        tier: Tier::Long,
+        runs_alone: true,
+        ..TestPart::new("last release", last_release::check)
     },
     // It takes the release build out of the target directory.
     TestPart {
@@ -165,79 +180,4 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
         }
         Err(PrerequisiteError::Failed(reason)) => Err(reason),
     }
-}
-
-/// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members
-/// of a cluster, of all that together, and of bridges between two brokers. The last is a fleet of MQTT clients.
-const SIMULATIONS: [&str; 6] = [
-    "simulation::random::membership_changes_are_safe_during_random_faults",
-    "cluster::tests::random_scenarios",
-    "random_scenarios",
-    "frontends::random_scenarios",
-    "bridges::shovels_lose_nothing",
-    "fleet::idle_connections_cost_only_their_memory",
-];
-/// `--all` covers the seeds before these.
-const LONG_SEEDS: &str = "48..4000";
-
-fn simulate() -> Result<(), String> {
-    println!("simulated nodes, seeds {LONG_SEEDS}:");
-    let listed = simulations().arg("--list").output();
-    let listed = listed.map_err(|error| format!("cargo: {error}"))?;
-    let listed = String::from_utf8_lossy(&listed.stdout);
-    let count = listed.lines().filter(|line| line.ends_with(": test"));
-    if count.count() != SIMULATIONS.len() {
-        return Err(format!(
-            "failed: not all of these tests exist: {SIMULATIONS:?}"
-        ));
-    }
-    match simulations().status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(_) => Err("failed: the simulation, see its seeds above".into()),
-        Err(error) => Err(format!("cargo: {error}")),
-    }
-}
-
-/// The tests of each property, and its seeds after those of `--all`.
-const PROPERTY_SEEDS: [(&str, &str, &str); 3] = [
-    ("rights-and-cost", "rights::", "3..200"),
-    ("rights-and-cost", "cost::", "1..20"),
-    ("troika", "migration::random", "2..60"),
-];
-
-fn check_properties() -> Result<(), String> {
-    for (package, tests, seeds) in PROPERTY_SEEDS {
-        println!("properties, {tests} with seeds {seeds}:");
-        let status = Command::new("cargo")
-            .args(["test", "--quiet", "--release", "--package", package, tests])
-            .env("TROIKA_SIMULATION", seeds)
-            .current_dir(root())
-            .status();
-        if !status.map_err(|error| format!("cargo: {error}"))?.success() {
-            return Err("failed: a property, see its seeds above".into());
-        }
-    }
-    Ok(())
-}
-
-/// Runs the simulations, and no other test.
-fn simulations() -> Command {
-    let mut command = Command::new("cargo");
-    command
-        .args([
-            "test",
-            "--quiet",
-            "--release",
-            "--package",
-            "simulator",
-            "--package",
-            "cluster",
-            "--lib",
-        ])
-        .args(["--", "--exact"])
-        .args(SIMULATIONS)
-        .env("TROIKA_SIMULATION", LONG_SEEDS)
-        .env("TROIKA_FLEET", "100000")
-        .current_dir(root());
-    command
 }

@@ -19,6 +19,9 @@ use crate::root;
 /// Separates the output of a command from that of `times`.
 const MARK: &str = "times of the command:";
 
+/// An error shows so many words of its command, which may name a thousand tests.
+const SHOWN_WORDS_MAX: usize = 8;
+
 /// Who gets the processor when phases compete for it.
 #[derive(Clone, Copy)]
 pub enum PhasePriority {
@@ -66,6 +69,7 @@ impl TestPhase {
         let words: Vec<_> = command
             .get_args()
             .skip(3)
+            .take(SHOWN_WORDS_MAX)
             .map(OsStr::to_string_lossy)
             .collect();
         let shown = words.join(" ");

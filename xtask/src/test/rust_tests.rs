@@ -1,204 +1,335 @@
 //! Builds the programs of Rust tests and runs them side by side, which `cargo test` does not.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 
+use conformance::admission::CaseAdmission;
 use conformance::tier::Tier;
 use serde_json::Value;
 
+use super::options::TestOptions;
 use super::phases::{TestPhase, prevented_test};
+use super::rust_tiers;
 use super::selection::CargoTarget;
 use super::slowest::TestTimes;
 
-/// What has to be built for the tests whose name contains a filter.
+/// The Rust tests that a run has chosen.
 pub struct RustTests<'a> {
-    filter: Option<&'a str>,
-    tier: Tier,
-    /// The arguments of each build.
-    builds: Vec<Vec<String>>,
-    /// Packages with examples in their documentation.
-    documented: Vec<String>,
+    options: &'a TestOptions<'a>,
+    /// What has passed before: single tests, and whole programs in a tier.
+    passed: BTreeSet<String>,
+    targets: Vec<CargoTarget>,
 }
 
 /// A built program of tests.
-pub struct TestProgram {
+pub struct TestProgram<'a> {
+    target: &'a CargoTarget,
     file: PathBuf,
     /// The folder of its package.
     home: PathBuf,
+    /// The chosen tests, each with its lowest tier.
+    tests: Vec<(Tier, String)>,
 }
 
 /// The results of all programs.
 #[derive(Default)]
 pub struct RustTotals {
-    pub passed: u64,
-    pub failed: u64,
+    pub passed: usize,
+    /// Each with the arguments of `cargo test` that choose it.
+    pub failed: Vec<String>,
     pub times: TestTimes,
 }
 
 impl<'a> RustTests<'a> {
-    pub fn choose(filter: Option<&'a str>, tier: Tier) -> Result<RustTests<'a>, String> {
-        let targets = CargoTarget::all()?;
-        let documented = targets.iter().filter(|target| target.has_examples());
-        let builds = match filter {
-            None => vec![vec!["--workspace".into(), "--tests".into()]],
-            Some(text) => {
-                let mut packages: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-                for target in targets.iter().filter(|target| target.may_match(text)) {
-                    let package = || vec![format!("--package={}", target.package)];
-                    let arguments = packages.entry(&target.package).or_insert_with(package);
-                    arguments.push(target.argument.clone());
-                }
-                packages.into_values().collect()
-            }
-        };
+    pub fn choose(
+        options: &'a TestOptions<'a>,
+        has_package: fn(&str) -> bool,
+    ) -> Result<RustTests<'a>, String> {
+        let (passed, mut targets) = (options.passed.names(), CargoTarget::all()?);
+        targets.retain(|target| {
+            has_package(&target.package)
+                && rust_tiers::of_program(&target.name()) <= options.tier
+                && !passed.contains(&whole_name(target, options.tier))
+                && target.may_match(options.filter.unwrap_or_default())
+        });
         Ok(RustTests {
-            filter,
-            tier,
-            builds,
-            documented: documented.map(|target| target.package.clone()).collect(),
+            options,
+            passed,
+            targets,
         })
     }
 
     pub fn is_empty(&self) -> bool {
-        self.builds.is_empty() && self.documented.is_empty()
+        self.targets.is_empty()
     }
 
-    pub fn build(&self, phase: &TestPhase) -> Result<Vec<TestProgram>, String> {
+    pub fn build(&self, phase: &TestPhase) -> Result<Vec<TestProgram<'_>>, String> {
+        // Cargo applies each choice of targets to all packages, so each kind has a build.
+        let mut builds: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for target in &self.targets {
+            let kind = target.argument.split('=').next().unwrap_or_default();
+            let arguments = [
+                format!("--package={}", target.package),
+                target.argument.clone(),
+            ];
+            builds.entry(kind).or_default().extend(arguments);
+        }
         let mut programs = Vec::new();
-        for arguments in &self.builds {
+        for arguments in builds.values() {
             let mut cargo = phase.command("cargo");
             cargo.args(["test", "--quiet", "--no-run"]).args(arguments);
             cargo.arg("--message-format=json-render-diagnostics");
             phase.read(&mut cargo, |line| match serde_json::from_str(line) {
-                Ok(message @ Value::Object(_)) => programs.extend(TestProgram::new(&message)),
+                Ok(message @ Value::Object(_)) => {
+                    programs.extend(TestProgram::new(&message, &self.targets))
+                }
                 _ => println!("{line}"),
             })?;
+        }
+        if programs.len() != self.targets.len() {
+            return Err(format!(
+                "cargo has built {} of {} programs",
+                programs.len(),
+                self.targets.len()
+            ));
+        }
+        for program in &mut programs {
+            program.tests = self.chosen_tests(phase, program)?;
         }
         Ok(programs)
     }
 
-    /// Runs as many programs at a time as there are cores. Large ones tend to be slow, and start first.
+    fn chosen_tests(
+        &self,
+        phase: &TestPhase,
+        program: &TestProgram,
+    ) -> Result<Vec<(Tier, String)>, String> {
+        let (name, mut listed) = (program.target.name(), Vec::new());
+        phase.read(phase.command(&program.file).arg("--list"), |line| {
+            listed.extend(line.strip_suffix(": test").map(str::to_owned));
+        })?;
+        let mut tests = rust_tiers::assign(&name, listed)?;
+        tests.retain(|(tier, test)| {
+            *tier <= self.options.tier
+                && test.contains(self.options.filter.unwrap_or_default())
+                && !self.passed.contains(&format!("{name} {test}"))
+        });
+        Ok(tests)
+    }
+
+    /// Runs as many programs at a time as there are cores, and only one on a busy machine. The tests of the short run
+    /// start first. Large programs tend to be slow, and precede the others.
     pub fn run(
         &self,
         phase: &TestPhase,
         mut programs: Vec<TestProgram>,
         totals: &Mutex<RustTotals>,
     ) -> Result<(), String> {
-        programs.sort_by_key(|program| fs::metadata(&program.file).map_or(0, |file| file.len()));
-        let waiting = Mutex::new(programs);
-        let next = || waiting.lock().expect("no panic").pop();
-        let run = |command: &mut _| {
-            let mut lines = Vec::new();
-            let outcome = phase.read(command, |line| lines.push(line.to_owned()));
-            totals.lock().expect("no panic").count(&lines, outcome);
-        };
+        programs.sort_by_key(|program| {
+            Reverse(fs::metadata(&program.file).map_or(0, |file| file.len()))
+        });
+        let runs = [true, false].into_iter().flat_map(|is_short| {
+            programs.iter().map(move |program| {
+                let tests = program
+                    .tests
+                    .iter()
+                    .filter(|(tier, _)| (*tier == Tier::Short) == is_short);
+                (
+                    program,
+                    Vec::from_iter(tests.map(|(_, test)| test.as_str())),
+                )
+            })
+        });
+        let waiting = Mutex::new(runs.filter(|(_, tests)| !tests.is_empty()));
+        let (next, admission) = (
+            || waiting.lock().expect("no panic").next(),
+            CaseAdmission::new(1),
+        );
         thread::scope(|scope| {
             for _ in 0..thread::available_parallelism().map_or(2, usize::from) {
                 scope.spawn(|| {
-                    while let Some(program) = next() {
-                        let mut command = phase.command(&program.file);
-                        // The runner reports the time of each test only with its unstable options.
-                        command.args(["-Zunstable-options", "--report-time"]);
-                        command.env("RUSTC_BOOTSTRAP", "1");
-                        command.env("CARGO_MANIFEST_DIR", &program.home);
-                        command.envs((self.tier >= Tier::All).then_some(("TROIKA_ALL_SEEDS", "1")));
-                        run(command.args(self.filter).current_dir(&program.home));
-                    }
+                    let run_next = || {
+                        next()
+                            .map(|(program, tests)| self.run_tests(phase, program, &tests, totals))
+                    };
+                    while admission.run(run_next).is_some() {}
                 });
             }
         });
-        for package in &self.documented {
-            let mut cargo = phase.command("cargo");
-            cargo.args(["test", "--quiet", "--doc", "--package", package, "--"]);
-            run(cargo.args(self.filter));
+        let passed = self.options.passed.names();
+        for TestProgram { target, tests, .. } in
+            programs.iter().filter(|_| self.options.filter.is_none())
+        {
+            if target.has_examples() {
+                phase.show(
+                    "cargo",
+                    &["test", "--quiet", "--doc", "--package", &target.package],
+                )?;
+            }
+            if tests
+                .iter()
+                .all(|(_, test)| passed.contains(&format!("{} {test}", target.name())))
+            {
+                self.options
+                    .passed
+                    .add(&whole_name(target, self.options.tier));
+            }
         }
-        match totals.lock().expect("no panic").failed {
+        match totals.lock().expect("no panic").failed.len() {
             0 => Ok(()),
             failed => Err(format!("{failed} failed")),
         }
     }
+
+    fn run_tests(
+        &self,
+        phase: &TestPhase,
+        program: &TestProgram,
+        tests: &[&str],
+        totals: &Mutex<RustTotals>,
+    ) {
+        let (name, mut lines) = (program.target.name(), Vec::new());
+        let outcome = phase.read(self.command(phase, program).args(tests), |line| {
+            lines.push(line.to_owned())
+        });
+        let passed = totals
+            .lock()
+            .expect("no panic")
+            .count(&name, tests, &lines, outcome);
+        for test in passed {
+            self.options.passed.add(&format!("{name} {test}"));
+        }
+    }
+
+    fn command(&self, phase: &TestPhase, program: &TestProgram) -> Command {
+        let mut command = phase.command(&program.file);
+        // The runner reports the time of each test only with its unstable options.
+        command.args(["-Zunstable-options", "--report-time", "--exact"]);
+        command.env("RUSTC_BOOTSTRAP", "1");
+        command
+            .env("CARGO_MANIFEST_DIR", &program.home)
+            .current_dir(&program.home);
+        command.envs((self.options.tier >= Tier::All).then_some(("TROIKA_ALL_SEEDS", "1")));
+        let threads = self.options.io_threads.variable();
+        command.envs(threads.map(|(_, count)| (support::io_threads::VARIABLE, count)));
+        command
+    }
 }
 
-impl TestProgram {
+/// Stands for all tests that a program has in a tier, so that a resumed run need not build it.
+fn whole_name(target: &CargoTarget, tier: Tier) -> String {
+    format!("{} {}", target.name(), tier.flag())
+}
+
+impl<'a> TestProgram<'a> {
     /// From cargo's message about something that it has built.
-    fn new(message: &Value) -> Option<TestProgram> {
+    fn new(message: &Value, targets: &'a [CargoTarget]) -> Option<TestProgram<'a>> {
+        let source = Path::new(message["target"]["src_path"].as_str()?);
         let program = TestProgram {
+            target: targets.iter().find(|target| target.source == source)?,
             file: message["executable"].as_str()?.into(),
             home: Path::new(message["manifest_path"].as_str()?)
                 .parent()?
                 .into(),
+            tests: Vec::new(),
         };
         (message["profile"]["test"] == true).then_some(program)
     }
 }
 
 impl RustTotals {
-    /// Counts the output of one program. If it has failed, shows all lines but those of passed tests.
-    fn count(&mut self, lines: &[String], outcome: Result<(), String>) {
-        let results = lines
-            .iter()
-            .filter_map(|line| line.strip_prefix("test result:"));
-        let sum = |word| {
-            results
-                .clone()
-                .map(|result| count(result, word))
-                .sum::<u64>()
-        };
-        // The runner takes a test that cannot run for passed.
-        let prevented = lines.iter().filter_map(|line| prevented_test(line));
-        let names = prevented.map(|test| test.split(": ").next());
-        self.passed += sum("passed").saturating_sub(BTreeSet::from_iter(names).len() as u64);
-        let others = lines.iter().filter(|line| !self.times.read_rust(line));
-        let others: Vec<&str> = others.map(String::as_str).collect();
-        if let Err(reason) = outcome {
-            // A program that has crashed prints no result.
-            self.failed += sum("failed").max(1);
-            println!("{}\n{reason}", others.join("\n"));
+    /// Counts the output of one program, and returns those of `tests` that have passed. If it has failed, shows all
+    /// lines but those of passed tests.
+    fn count<'t>(
+        &mut self,
+        program: &str,
+        tests: &[&'t str],
+        lines: &[String],
+        outcome: Result<(), String>,
+    ) -> Vec<&'t str> {
+        let lines = lines.iter().map(String::as_str);
+        let others = Vec::from_iter(lines.clone().filter(|line| !self.times.read_rust(line)));
+        let mut passed = tests.to_vec();
+        if outcome.is_err()
+            || !others
+                .iter()
+                .any(|line| line.starts_with("test result: ok"))
+        {
+            println!(
+                "{}\n{}",
+                others.join("\n"),
+                outcome.err().unwrap_or_default()
+            );
+            // The runner ends with a list of the failed tests, unless it has crashed.
+            let list = Vec::from_iter(
+                others
+                    .iter()
+                    .skip_while(|line| **line != "failures:")
+                    .map(|line| line.trim()),
+            );
+            let failed = Vec::from_iter(passed.extract_if(.., |test| list.contains(test)));
+            self.failed
+                .extend(failed.iter().map(|test| format!("{program} {test}")));
+            if failed.is_empty() {
+                self.failed.push(program.into());
+                passed.clear();
+            }
         }
+        // The runner takes a test that cannot run for passed.
+        let prevented =
+            Vec::from_iter(lines.filter_map(|line| prevented_test(line)?.split(": ").next()));
+        passed.retain(|test| !prevented.iter().any(|name| test.ends_with(name)));
+        self.passed += passed.len();
+        passed
     }
-}
-
-/// The number before `word` in `ok. 3 passed; 0 failed; …`.
-fn count(result: &str, word: &str) -> u64 {
-    result
-        .split([';', '.'])
-        .filter_map(|part| part.trim().strip_suffix(word))
-        .find_map(|number| number.trim().parse().ok())
-        .unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::RustTotals;
 
+    fn check(output: &str, outcome: Result<(), String>, passed: &[&str], failed: &[&str]) {
+        let (mut totals, lines) = (
+            RustTotals::default(),
+            Vec::from_iter(output.lines().map(String::from)),
+        );
+        assert_eq!(
+            totals.count("it", &["a", "disk::fills"], &lines, outcome),
+            passed
+        );
+        assert_eq!(totals.passed, passed.len());
+        assert_eq!(totals.failed, failed);
+    }
+
     #[test]
-    fn totals_are_read_from_the_runner() {
-        let mut totals = RustTotals::default();
-        let line = "test result: FAILED. 12 passed; 3 failed; 0 ignored; 0 filtered out; finished in 0.09s";
-        totals.count(&[line.into()], Err("status 101".into()));
-        totals.count(&["test result: ok. 5 passed; 0 failed".into()], Ok(()));
-        assert_eq!((totals.passed, totals.failed), (17, 3));
+    fn failures_are_read_from_the_runner() {
+        let output = "failures:\n\n---- a stdout ----\n\nfailures:\n    a\n\ntest result: FAILED.";
+        check(
+            output,
+            Err("status 101".into()),
+            &["disk::fills"],
+            &["it a"],
+        );
     }
 
     #[test]
     fn a_test_that_cannot_run_has_not_passed() {
-        let mut totals = RustTotals::default();
-        let lines = [
-            "CANNOT RUN disk::fills: no mounts; permit them",
-            "CANNOT RUN disk::fills: no tool; install it",
-            "test result: ok. 5 passed; 0 failed",
-        ];
-        totals.count(&lines.map(String::from), Ok(()));
-        assert_eq!((totals.passed, totals.failed), (4, 0));
+        check(
+            "CANNOT RUN disk::fills: no mounts; permit them\ntest result: ok.",
+            Ok(()),
+            &["a"],
+            &[],
+        );
     }
 
     #[test]
-    fn a_crash_is_a_failure() {
-        let mut totals = RustTotals::default();
-        totals.count(&["running 9 tests".into()], Err("SIGABRT".into()));
-        assert_eq!((totals.passed, totals.failed), (0, 1));
+    fn a_crash_or_an_early_exit_is_a_failure() {
+        check("running 2 tests", Err("SIGABRT".into()), &[], &["it"]);
+        check("running 2 tests", Ok(()), &[], &["it"]);
     }
 }

@@ -15,6 +15,8 @@ pub struct CargoTarget {
     pub package: String,
     /// The arguments that choose it: `--lib`, `--bin=NAME` or `--test=NAME`.
     pub argument: String,
+    /// Its root module.
+    pub source: PathBuf,
     /// Has all its sources.
     folder: PathBuf,
 }
@@ -49,13 +51,20 @@ impl CargoTarget {
                 "lib" => "--lib".into(),
                 kind => format!("--{kind}={}", target["name"].as_str()?),
             },
+            source: target["src_path"].as_str()?.into(),
             folder: Path::new(target["src_path"].as_str()?).parent()?.into(),
         })
     }
 
+    /// The arguments of `cargo test` that choose it.
+    pub fn name(&self) -> String {
+        format!("-p {} {}", self.package, self.argument)
+    }
+
     /// Whether the name of one of its tests may contain `filter`.
     pub fn may_match(&self, filter: &str) -> bool {
-        self.has_source(&self.folder, &|path, text| may_match(path, text, filter))
+        filter.is_empty()
+            || self.has_source(&self.folder, &|path, text| may_match(path, text, filter))
     }
 
     /// Whether its documentation has code that `cargo test --doc` runs.

@@ -175,9 +175,10 @@ impl NodeMachine {
         let libraries = fs::read_to_string(&maps).map_err(at_path(&maps))?;
         match libraries.contains("libfaketime") {
             true => Ok(()),
-            false => {
-                Err("the clock of a static binary cannot be moved: use a release build".into())
-            }
+            false => Err(
+                "the clock of a static binary cannot be moved: build with `--features mimalloc`"
+                    .into(),
+            ),
         }
     }
 

@@ -8,19 +8,15 @@ use super::machine::MachineRole;
 use super::nodes::{NODES, TestCluster, expect};
 use super::status::SeenCluster;
 use super::{ClusterCase, ClusterTrial, at_path};
-use crate::cache::CacheEntry;
 use crate::case::ProgramLanguage;
 use crate::toolchain::ScenarioNeed;
-use crate::{paths, process, program};
+use crate::{process, program, releases};
 
-/// The last commit whose program has only machine version 1.
-const PREVIOUS_COMMIT: &str = "7ddd63be";
 /// The release with machine version 3.
 const RELEASE_COMMIT: &str = "e13c1b2e";
-/// The last release, with machine version 4.
-const LAST_RELEASE_COMMIT: &str = "b3e03e10";
-/// Names a binary of the commit that the chosen scenario needs, which is then not built.
-const PREVIOUS_VARIABLE: &str = "TROIKA_PREVIOUS_BINARY";
+/// The last release with an earlier machine version than this program's, and that version.
+const PREVIOUS_COMMIT: &str = "b3e03e10";
+const PREVIOUS_VERSION: u32 = 4;
 
 const HOLD: &str = "machine_version_max = 1\n";
 const REFUSAL: &str = "the log uses machine version 5, which this program lacks";
@@ -31,9 +27,8 @@ pub const SCENARIOS: &[ClusterCase] = &[
         ..ClusterCase::new("upgrade of a held machine version", from_held)
     },
     ClusterCase {
-        clients: CLIENTS_OF_ALL_VERSIONS,
         is_long: true,
-        ..ClusterCase::new("upgrade from the previous program", from_previous)
+        ..ClusterCase::new("upgrade of three nodes of b3e03e10", from_previous)
     },
     ClusterCase {
         is_long: true,
@@ -46,11 +41,19 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
     ClusterCase {
         is_long: true,
-        ..ClusterCase::new("upgrade of three nodes of b3e03e10", three_of_last_release)
+        ..ClusterCase::new("upgrade of three nodes of a68551c2", three_of_last_release)
     },
     ClusterCase {
         is_long: true,
-        ..ClusterCase::new("upgrade of a pair of b3e03e10", pair_of_last_release)
+        ..ClusterCase::new("upgrade of a pair of b3e03e10", |trial| {
+            pair(trial, PREVIOUS_COMMIT)
+        })
+    },
+    ClusterCase {
+        is_long: true,
+        ..ClusterCase::new("upgrade of a pair of a68551c2", |trial| {
+            pair(trial, releases::LAST)
+        })
     },
 ];
 
@@ -64,6 +67,7 @@ fn from_held(trial: &mut ClusterTrial) -> Result<String, String> {
         let name = trial.cluster.nodes[node].name.clone();
         wait_for_obstacle(
             &mut trial.cluster,
+            1,
             &format!("{name} has cluster.machine_version_max = 1"),
         )?;
         restart(trial, node, None, "")?;
@@ -72,13 +76,8 @@ fn from_held(trial: &mut ClusterTrial) -> Result<String, String> {
 }
 
 fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
-    let (old, new) = (
-        previous_binary(PREVIOUS_COMMIT)?,
-        trial.cluster.nodes[0].binary.clone(),
-    );
-    for node in NODES {
-        trial.cluster.nodes[node].binary = old.clone();
-    }
+    let new = install_release(&mut trial.cluster, PREVIOUS_COMMIT)?;
+    let old = trial.cluster.nodes[0].binary.clone();
     trial.found_with_load()?;
     trial.cluster.make_leader(0)?;
     // Each program follows the other, and reads what the other has written.
@@ -87,23 +86,18 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
     let name = trial.cluster.nodes[0].name.clone();
     wait_for_obstacle(
         &mut trial.cluster,
+        PREVIOUS_VERSION,
         &format!("{name} runs a program without machine version 5"),
     )?;
     restart(trial, 2, Some(&old), "")?;
     lead(trial, 2)?;
     restart(trial, 1, Some(&new), "")?;
-    // Each program copies a cluster that has both.
-    for binary in [&old, &new] {
-        trial.cluster.kill(2);
-        trial.cluster.nodes[2].wipe()?;
-        trial.cluster.nodes[2].binary = binary.clone();
-        trial.cluster.start(2)?;
-        trial.wait_for_recovery()?;
-    }
+    copy_each_other(trial, &old, &new)?;
     lead(trial, 1)?;
     // With the setting, even the last node can go back.
-    restart(trial, 0, Some(&new), HOLD)?;
-    wait_for_obstacle(&mut trial.cluster, "machine_version_max = 1")?;
+    let hold = format!("machine_version_max = {PREVIOUS_VERSION}\n");
+    restart(trial, 0, Some(&new), &hold)?;
+    wait_for_obstacle(&mut trial.cluster, PREVIOUS_VERSION, hold.trim_end())?;
     restart(trial, 0, Some(&old), "")?;
     lead(trial, 0)?;
     restart(trial, 0, Some(&new), "")?;
@@ -117,7 +111,7 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
 
 /// Gives all nodes a release, and returns this program.
 fn install_release(cluster: &mut TestCluster, commit: &str) -> Result<PathBuf, String> {
-    let (old, new) = (previous_binary(commit)?, cluster.nodes[0].binary.clone());
+    let (old, new) = (releases::server(commit)?, cluster.nodes[0].binary.clone());
     for node in NODES {
         cluster.nodes[node].binary = old.clone();
     }
@@ -189,7 +183,7 @@ fn two_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
 }
 
 fn three_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
-    let new = install_release(&mut trial.cluster, LAST_RELEASE_COMMIT)?;
+    let new = install_release(&mut trial.cluster, releases::LAST)?;
     let old = trial.cluster.nodes[0].binary.clone();
     trial.found_with_load()?;
     trial.cluster.make_leader(0)?;
@@ -199,22 +193,27 @@ fn three_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
         lead(trial, 2)?;
     }
     restart(trial, 1, Some(&new), "")?;
-    // Each program copies a cluster that the other leads.
-    for (leader, binary) in [(1, &old), (0, &new)] {
-        lead(trial, leader)?;
-        trial.cluster.kill(2);
-        trial.cluster.nodes[2].wipe()?;
-        trial.cluster.nodes[2].binary = binary.clone();
-        trial.cluster.start(2)?;
-        trial.wait_for_recovery()?;
-    }
+    copy_each_other(trial, &old, &new)?;
     restart(trial, 0, Some(&new), "")?;
     wait_for_equal_digests(trial)
 }
 
-fn pair_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
+/// Node 2 copies the cluster with each program, while the other leads. Node 0 must be old, and node 1 new.
+fn copy_each_other(trial: &mut ClusterTrial, old: &Path, new: &Path) -> Result<(), String> {
+    for (leader, binary) in [(1, old), (0, new)] {
+        lead(trial, leader)?;
+        trial.cluster.kill(2);
+        trial.cluster.nodes[2].wipe()?;
+        trial.cluster.nodes[2].binary = binary.into();
+        trial.cluster.start(2)?;
+        trial.wait_for_recovery()?;
+    }
+    Ok(())
+}
+
+fn pair(trial: &mut ClusterTrial, commit: &str) -> Result<String, String> {
     let cluster = &mut trial.cluster;
-    let new = install_release(cluster, LAST_RELEASE_COMMIT)?;
+    let new = install_release(cluster, commit)?;
     cluster.members = vec![0, 1];
     for node in [0, 1] {
         configure(cluster, node, "")?;
@@ -280,15 +279,17 @@ fn lead(trial: &mut ClusterTrial, node: usize) -> Result<(), String> {
     trial.wait_for_clients().map(drop)
 }
 
-/// Waits until some node shows machine version 1, and this reason.
-fn wait_for_obstacle(cluster: &mut TestCluster, words: &str) -> Result<(), String> {
+/// Waits until some node shows this machine version, and this reason.
+fn wait_for_obstacle(cluster: &mut TestCluster, version: u32, words: &str) -> Result<(), String> {
     cluster.wait(&format!("the upgrade waits: {words}"), |cluster| {
         let texts = cluster
             .nodes
             .iter()
             .map(|node| node.operate(&["cluster", "status"]));
         let texts = texts.collect::<Result<Vec<_>, _>>()?;
-        let shows = |text: &String| text.contains("machine version: 1") && text.contains(words);
+        let shows = |text: &String| {
+            text.contains(&format!("machine version: {version}")) && text.contains(words)
+        };
         expect(texts.iter().any(shows), texts.join("\n"))
     })
 }
@@ -345,40 +346,4 @@ fn expect_refusal(
     )?;
     cluster.start(node)?;
     expect_voters(trial, &voters)
-}
-
-/// Built once from the repository's history.
-fn previous_binary(commit: &str) -> Result<PathBuf, String> {
-    if let Some(path) = std::env::var_os(PREVIOUS_VARIABLE).map(PathBuf::from) {
-        return path.canonicalize().map_err(at_path(&path));
-    }
-    let entry = CacheEntry::foreign("previous-troika", commit);
-    let dir = entry.fill(|dir| {
-        let (archive, source) = (dir.join("source.tar"), dir.join("source"));
-        let mut git = Command::new("git");
-        git.current_dir(paths::root())
-            .args(["archive", "--prefix=source/", "--output"]);
-        process::output(git.arg(&archive).arg(commit)).map_err(|reason| {
-            format!("{reason}; fetch the whole history, or set {PREVIOUS_VARIABLE}")
-        })?;
-        process::output(
-            Command::new("tar")
-                .current_dir(dir)
-                .arg("-xf")
-                .arg(&archive),
-        )?;
-        let mut cargo = Command::new("cargo");
-        cargo
-            .current_dir(&source)
-            .args(["build", "--locked", "--bin", "troika"]);
-        // It takes minutes, and may be silent.
-        let built = cargo.args(["--quiet", "--target-dir", "target"]).status();
-        let built = built.map_err(at_path(&source))?;
-        expect(built.success(), format!("{commit} is not built: {built}"))?;
-        std::fs::rename(source.join("target/debug/troika"), dir.join("troika"))
-            .and_then(|()| std::fs::remove_dir_all(&source))
-            .and_then(|()| std::fs::remove_file(&archive))
-            .map_err(at_path(dir))
-    })?;
-    Ok(dir.join("troika"))
 }

@@ -7,10 +7,12 @@ use crate::tier::Tier;
 
 const PREFIX: &str = "follower: ";
 
-/// These run without `--long`, too: both AMQPs, OpenWire, streams, TLS, the command line and a foreign suite.
+/// These run without `--long`, too: both AMQPs, OpenWire, streams, memory, TLS, the command line and a foreign suite.
 /// CI has those that test more than the scenario `cluster relays clients of all protocols` does.
 pub const QUICK: &[(&str, Tier)] = &[
     ("amqp_basics", Tier::Short),
+    ("amqp_blocked", Tier::Ci),
+    ("amqp_memory_share", Tier::Ci),
     ("amqp_permissions", Tier::All),
     ("amqp10_go_amqp", Tier::All),
     ("amqp.Encrypted amqp-5", Tier::Ci),
@@ -44,11 +46,6 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
         "portable",
         "use the variant for macOS, which has no clusters",
     ),
-    (
-        "amqp_blocked",
-        "fill the memory with an auto-delete queue, which a cluster logs",
-    ),
-    ("amqp_memory_share", "set the memory limit of only one node"),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),
     ("differential http node", ONE_NODE),

@@ -252,7 +252,7 @@ pub fn cases() -> Vec<Case> {
         let rank = LONGEST
             .iter()
             .position(|start| case.name.starts_with(start));
-        rank.unwrap_or(LONGEST.len())
+        (case.tier > Tier::Short, rank.unwrap_or(LONGEST.len()))
     });
     cases
 }
@@ -533,7 +533,7 @@ fn by_subject() -> Vec<Case> {
     cases.push(broker_conf::case());
     cases.extend(amqp10::cases());
     cases.extend(mqtt::PROGRAMS.iter().map(mqtt::MqttProgram::case));
-    cases.push(mqtt::with_settings());
+    cases.extend([mqtt::with_settings(), mqtt::with_earlier_rules()]);
     cases.extend(mqtt::applications());
     cases.extend(stream::cases());
     cases.extend(stomp::cases());

@@ -1,4 +1,4 @@
-//! The repeats of `--long` with I/O threads. The other tiers run each scenario once: see [`crate::io_threads`].
+//! The repeats of `--long` with the third number of I/O threads: see [`crate::io_threads`].
 
 use crate::case::{Case, CaseKind};
 use crate::io_threads::IoThreads;
@@ -18,7 +18,7 @@ pub fn cases() -> impl Iterator<Item = Case> {
     suitable.map(|case| Case {
         name: format!("{PREFIX}{}", case.name),
         tier: Tier::Long,
-        io_threads: IoThreads::On,
+        io_threads: IoThreads::for_repeat(&case.name),
         ..case
     })
 }

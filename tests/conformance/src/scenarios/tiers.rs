@@ -1,5 +1,5 @@
 //! Assigns the scenarios to the tiers below `--long`. A new scenario runs in CI, unless it repeats another one with a
-//! further client version.
+//! further client version, or is listed as a slow repeat.
 
 use super::SHORT_RUN;
 use crate::case::Case;
@@ -16,6 +16,27 @@ const FURTHER_VERSIONS: [(&str, &str); 7] = [
     ("rocketmq-4.9", "rocketmq.PlainAcl"),
 ];
 
+/// Scenarios of `--all`, each with those of CI that show the same.
+#[rustfmt::skip]
+const SLOW_REPEATS: &[(&str, &[&str])] = &[
+    ("amqp_blocked", &["follower: amqp_blocked", "full memory"]),
+    ("amqp_memory_share", &["follower: amqp_memory_share"]),
+    ("cluster faults", &[
+        "cluster a power failure of all nodes loses nothing confirmed",
+        "cluster any partition, also one-way, heals without a command",
+        "cluster membership changes are safe during faults",
+        "cluster one full or dead follower blocks nobody",
+    ]),
+    ("never_lose", &["never_lose forgetful"]),
+    ("never_lose lying", &["cluster checks find the loss of a majority's data"]),
+    ("never_lose queue options", &["never_lose queue options forgetful"]),
+    ("never_lose standby", &["never_lose forgetful", "rocketmq.Standby rocketmq-5.3 standby"]),
+];
+
+fn is_slow_repeat(case: &Case) -> bool {
+    SLOW_REPEATS.iter().any(|(name, _)| *name == case.name)
+}
+
 /// The lowest tier that runs `case`.
 pub fn lowest(case: &Case) -> Tier {
     let is_repeat = |(set, kept): &(&str, &str)| {
@@ -24,7 +45,7 @@ pub fn lowest(case: &Case) -> Tier {
     };
     if SHORT_RUN.contains(&case.name.as_str()) {
         Tier::Short
-    } else if FURTHER_VERSIONS.iter().any(is_repeat) {
+    } else if FURTHER_VERSIONS.iter().any(is_repeat) || is_slow_repeat(case) {
         case.tier.max(Tier::All)
     } else {
         case.tier
@@ -40,6 +61,8 @@ mod tests {
     use crate::options::ConformanceOptions;
     use crate::run;
     use crate::toolchain::ScenarioNeed::{HomeAssistant, NodeRed, RabbitmqPython};
+
+    const DRAWN: [IoThreads; 3] = [IoThreads::Off, IoThreads::Two, IoThreads::Eight];
 
     fn is_slow_to_install(case: &Case) -> bool {
         [HomeAssistant, NodeRed, RabbitmqPython]
@@ -102,7 +125,7 @@ mod tests {
         for case in chosen(&["--all"])
             .iter()
             .filter(|case| case.suite().is_none())
-            .filter(|case| !is_slow_to_install(case))
+            .filter(|case| !is_slow_to_install(case) && !is_slow_repeat(case))
         {
             assert!(in_ci.contains(&without_versions(case)), "{}", case.name);
         }
@@ -124,30 +147,58 @@ mod tests {
     }
 
     #[test]
-    fn ci_and_all_give_io_threads_to_opposite_halves() {
+    fn the_tiers_give_a_scenario_each_number_of_io_threads() {
         let (in_ci, all) = (chosen(&["--ci"]), chosen(&["--all"]));
         for case in &in_ci {
             let again = all.iter().find(|it| it.name == case.name).unwrap();
-            let modes = [case.io_threads, again.io_threads];
-            assert!(
-                modes.contains(&IoThreads::On) && modes.contains(&IoThreads::Off),
-                "{}",
-                case.name
-            );
+            let modes = [
+                case.io_threads,
+                again.io_threads,
+                IoThreads::for_repeat(&case.name),
+            ];
+            assert!(DRAWN.iter().all(|it| modes.contains(it)), "{}", case.name);
         }
         for subject in ["", "amqp", "openwire", "rocketmq", "cluster "] {
-            let cases = in_ci.iter().filter(|case| case.name.starts_with(subject));
-            let threaded = cases
-                .clone()
-                .filter(|case| case.io_threads == IoThreads::On);
-            let percent = 100 * threaded.count() / cases.count();
-            assert!((30..=70).contains(&percent), "{subject}: {percent} %");
+            for mode in DRAWN {
+                let cases = in_ci.iter().filter(|case| case.name.starts_with(subject));
+                let with_mode = cases.clone().filter(|case| case.io_threads == mode);
+                let percent = 100 * with_mode.count() / cases.count();
+                assert!(percent >= 10, "{subject}, {mode:?}: {percent} %");
+            }
         }
     }
 
     #[test]
-    fn an_option_overrides_the_halves() {
-        for mode in [IoThreads::On, IoThreads::Off, IoThreads::Auto] {
+    fn the_short_run_needs_only_the_tools_of_the_readme() {
+        use crate::toolchain::system::{CURL, HOSTNAME, IP, JAVA, MAVEN, MOUNT, NSENTER, PYTHON};
+        // The last three are part of every Debian.
+        let present = [PYTHON, JAVA, MAVEN, IP, CURL, HOSTNAME, MOUNT, NSENTER];
+        for case in chosen(&["--short"]) {
+            for tool in case.prerequisites().iter().flat_map(|need| need.tools()) {
+                assert!(present.contains(&tool), "{} needs {tool:?}", case.name);
+            }
+        }
+    }
+
+    #[test]
+    fn ci_has_what_a_slow_repeat_repeats() {
+        let (in_ci, all) = (names(&["--ci"]), names(&["--all"]));
+        for (repeat, shown) in SLOW_REPEATS {
+            assert!(
+                all.contains(*repeat) && shown.iter().all(|it| in_ci.contains(*it)),
+                "{repeat}"
+            );
+        }
+    }
+
+    #[test]
+    fn ci_begins_with_the_short_run() {
+        assert!(chosen(&["--ci"]).is_sorted_by_key(|case| case.tier));
+    }
+
+    #[test]
+    fn an_option_overrides_the_draw() {
+        for mode in DRAWN.into_iter().chain([IoThreads::Auto]) {
             let cases = chosen(&["--io-threads", mode.word()]);
             assert!(cases.iter().all(|case| case.io_threads == mode));
         }

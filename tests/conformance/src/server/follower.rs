@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{READY, ServerPorts, TroikaProcess};
+use super::{READY, ServerPorts, ServerUnderTest, TroikaProcess};
 use crate::network;
 use crate::stall::{STALL_LIMIT, StallClock};
 
@@ -22,6 +22,18 @@ const BIND: &str = "TROIKA__LISTENERS__BIND";
 const ELECTION_TIMEOUT_MS: u32 = 30_000;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl ServerUnderTest {
+    /// Runs an operator's command at each node.
+    pub fn operate_everywhere(&self, words: &[&str]) -> Result<(), String> {
+        if let ServerUnderTest::Troika(server) = self {
+            for other in &server.others {
+                other.operate(words)?;
+            }
+        }
+        self.operate(words).map(drop)
+    }
+}
 
 impl TroikaProcess {
     /// Starts it as a follower, and waits until it takes clients.

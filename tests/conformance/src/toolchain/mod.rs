@@ -225,7 +225,7 @@ impl ScenarioNeed {
         installation.get_or_init(|| self.install()).clone()
     }
 
-    fn tools(self) -> Vec<SystemTool> {
+    pub(crate) fn tools(self) -> Vec<SystemTool> {
         match self {
             ScenarioNeed::Tool(tool) => vec![tool],
             ScenarioNeed::Namespaces => vec![system::IP, system::NSENTER, system::MOUNT],

@@ -312,6 +312,14 @@ impl BridgeScenario {
     }
 }
 
+/// These crash a cluster. Of the ordinary seeds, only 7 does.
+#[test]
+fn regression_seeds() {
+    for seed in [15, 19] {
+        run(seed, FROM_QUEUES).unwrap();
+    }
+}
+
 #[test]
 fn shovels_lose_nothing() {
     let expected = [
@@ -328,10 +336,7 @@ fn shovels_lose_nothing() {
         "power failure",
         "gap",
     ];
-    // Of the ordinary seeds, only 7 crashes a cluster.
-    run_all(0..12, &[15, 19], &expected, "bridges", |seed| {
-        run(seed, FROM_QUEUES)
-    });
+    run_all(0..12, &expected, "bridges", |seed| run(seed, FROM_QUEUES));
 }
 
 #[test]
@@ -344,9 +349,7 @@ fn streams_and_topics_arrive_exactly_once() {
         "refusal",
         "power failure",
     ];
-    run_all(0..8, &[], &expected, "bridges", |seed| {
-        run(seed, FROM_OFFSETS)
-    });
+    run_all(0..8, &expected, "bridges", |seed| run(seed, FROM_OFFSETS));
 }
 
 fn run(seed: u64, plans: &[FlowPlan]) -> Result<SimCounters, String> {

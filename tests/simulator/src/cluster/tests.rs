@@ -56,11 +56,17 @@ fn run_with(layout: ClusterLayout, seed: u64, bug: InjectedBug) -> Result<SimCou
 }
 
 #[test]
+fn regression_seeds() {
+    for seed in REGRESSION_SEEDS {
+        println!("seed {seed}");
+        run(seed, InjectedBug::NoBug).unwrap();
+    }
+}
+
+#[test]
 fn random_scenarios() {
     let test = "cluster";
-    run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, test, |seed| {
-        run(seed, InjectedBug::NoBug)
-    });
+    run_all(SEEDS, &EXPECTED, test, |seed| run(seed, InjectedBug::NoBug));
 }
 
 #[test]
@@ -101,7 +107,7 @@ fn random_scenarios_with_a_witness() {
         "confirms with one copy",
         "power failure of all",
     ];
-    run_all(0..4, &[], &expected, "cluster", |seed| {
+    run_all(0..4, &expected, "cluster", |seed| {
         run_with(WITH_WITNESS, seed, InjectedBug::NoBug)
     });
 }
@@ -113,7 +119,7 @@ fn random_scenarios_with_a_pair() {
         "one of a pair is alone",
         "known end of a process",
     ];
-    run_all(0..4, &[], &expected, "cluster", |seed| {
+    run_all(0..4, &expected, "cluster", |seed| {
         run_with(WITH_PAIR, seed, InjectedBug::NoBug)
     });
 }
@@ -124,7 +130,7 @@ fn random_scenarios_with_damaged_ends() {
         2 * DAMAGING_SEEDS_FROM,
         ["confirmed", "damaged end of a log"],
     );
-    run_all(first..first + 6, &[], &expected, "cluster", |seed| {
+    run_all(first..first + 6, &expected, "cluster", |seed| {
         let layout = [ALL_DATA, ALL_DATA, WITH_WITNESS][seed as usize % 3];
         run_with(layout, seed, InjectedBug::NoBug)
     });
@@ -132,13 +138,9 @@ fn random_scenarios_with_damaged_ends() {
 
 #[test]
 fn random_scenarios_with_learners() {
-    run_all(
-        0..2,
-        &[],
-        &["confirmed", "equal digests"],
-        "cluster",
-        |seed| run_with(WITH_LEARNERS, seed, InjectedBug::NoBug),
-    );
+    run_all(0..2, &["confirmed", "equal digests"], "cluster", |seed| {
+        run_with(WITH_LEARNERS, seed, InjectedBug::NoBug)
+    });
 }
 
 #[test]

@@ -153,8 +153,16 @@ fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
 }
 
 #[test]
+fn regression_seeds() {
+    for seed in REGRESSION_SEEDS.into_iter().chain(LATE_CLOSE_SEEDS) {
+        println!("seed {seed}");
+        run(seed, InjectedBug::NoBug).unwrap();
+    }
+}
+
+#[test]
 fn random_scenarios() {
-    run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, "frontends", |seed| {
+    run_all(SEEDS, &EXPECTED, "frontends", |seed| {
         run(seed, InjectedBug::NoBug)
     });
 }
@@ -165,13 +173,9 @@ fn workers_serve_amqp() {
     let mut expected = Vec::from_iter(EXPECTED.into_iter().filter(of_amqp));
     expected.extend(["served", "crash", "change of the lead", "orderly stop"]);
     let seeds = SERVED_SEEDS.start..SERVED_SEEDS.start + SEEDS.end / 2;
-    run_all(
-        seeds,
-        &LATE_CLOSE_SEEDS,
-        &expected,
-        "workers_serve_amqp",
-        |seed| run(seed, InjectedBug::NoBug),
-    );
+    run_all(seeds, &expected, "workers_serve_amqp", |seed| {
+        run(seed, InjectedBug::NoBug)
+    });
 }
 
 /// Runs the first scenarios with XA transactions, which must contain these events. Any change of the server

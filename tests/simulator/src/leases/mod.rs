@@ -399,7 +399,7 @@ fn random_scenarios() {
         "redelivery",
         "stale receipt",
     ];
-    run_all(0..12, &[], &expected, "leases", |seed| {
+    run_all(0..12, &expected, "leases", |seed| {
         let setup = match seed % 3 {
             0 => SimSetup::Cluster(ALL_DATA),
             _ => SimSetup::Single,

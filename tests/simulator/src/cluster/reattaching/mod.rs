@@ -74,20 +74,24 @@ fn run(layout: ClusterLayout, seed: u64, omitted: Option<Omission>) -> Result<Si
 }
 
 #[test]
+fn regression_seeds() {
+    for seed in REGRESSION_SEEDS {
+        println!("seed {seed}");
+        run(ALL_DATA, seed, None).unwrap();
+    }
+}
+
+#[test]
 fn random_scenarios() {
-    run_all(
-        0..12,
-        &REGRESSION_SEEDS,
-        &EXPECTED,
-        "reattaching::random",
-        |seed| run(ALL_DATA, seed, None),
-    );
+    run_all(0..12, &EXPECTED, "reattaching::random", |seed| {
+        run(ALL_DATA, seed, None)
+    });
 }
 
 #[test]
 fn scenarios_with_two_copies() {
     let expected = ["outlasted a lead"];
-    run_all(0..4, &[], &expected, "reattaching::scenarios", |seed| {
+    run_all(0..4, &expected, "reattaching::scenarios", |seed| {
         run([WITH_WITNESS, WITH_PAIR][seed as usize % 2], seed, None)
     });
 }

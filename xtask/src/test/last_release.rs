@@ -1,0 +1,96 @@
+//! Runs the scenarios and guides of the last release, unchanged, against this checkout's server.
+//!
+//! A change can break a program and adapt that program's test in the same commit. The release's own harness, clients,
+//! recorded answers and pages cannot be adapted. So each of their failures is a broken promise, unless [`CORRECTED`]
+//! says why the release's result was wrong.
+//!
+//! Caveat: a scenario ends at its first failure, so the later steps of a listed one do not run.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+use conformance::resume::PassedTests;
+use conformance::{paths, process, releases};
+
+use crate::{cargo, target};
+
+/// The scenarios that must fail, each with the reason why the result that it expects was wrong.
+const CORRECTED: &[(&str, &str)] = &[];
+
+/// Only the scenarios with this text in their names run.
+const FILTER_VARIABLE: &str = "TROIKA_RELEASE_FILTER";
+const LOSSY_SERVER: &str = "troika-lossy-disk";
+
+pub fn check(troika: &Path) -> Result<(), String> {
+    let builds = target().join("last-release");
+    let program = releases::build(releases::LAST, "conformance", &builds)?;
+    // The harness looks for that server beside itself.
+    cargo(&["build", "--quiet", "--package=lossy-disk"])?;
+    fs::copy(
+        target().join("debug").join(LOSSY_SERVER),
+        program.with_file_name(LOSSY_SERVER),
+    )
+    .map_err(|error| format!("{LOSSY_SERVER}: {error}"))?;
+    let (sources, passed) = (releases::sources(releases::LAST)?, builds.join("passed"));
+    fs::write(&passed, "").map_err(|error| format!("{}: {error}", passed.display()))?;
+    let filter = env::var(FILTER_VARIABLE).unwrap_or_default();
+    let harness = || {
+        let mut harness = Command::new(&program);
+        harness
+            .current_dir(&sources)
+            .env("TROIKA_TEST_CACHE", paths::cache());
+        harness
+            .args(["--ci", "--filter", &filter, "--troika"])
+            .arg(troika);
+        harness
+    };
+    let listed = process::output(harness().arg("--list"))?;
+    // Its last line has the totals.
+    let chosen = BTreeSet::from_iter(listed.lines().rev().skip(1));
+    let ended = harness().arg("--resume").arg(&passed).status();
+    ended.map_err(|error| format!("{}: {error}", program.display()))?;
+    match complaints(&chosen, &PassedTests(Some(passed)).names(), CORRECTED).as_slice() {
+        [] => Ok(()),
+        complaints => Err(format!(
+            "of release {}; {FILTER_VARIABLE}=NAME chooses one scenario:\n{}",
+            releases::LAST,
+            complaints.join("\n")
+        )),
+    }
+}
+
+fn complaints(
+    chosen: &BTreeSet<&str>,
+    passed: &BTreeSet<String>,
+    corrected: &[(&str, &str)],
+) -> Vec<String> {
+    let complaint = |name: &&str| {
+        let is_listed = corrected.iter().any(|(listed, _)| listed == name);
+        match (passed.contains(*name), is_listed) {
+            (false, false) => Some(format!("\"{name}\" has not passed")),
+            (true, true) => Some(format!("\"{name}\" passes, but is listed as corrected")),
+            (true, false) | (false, true) => None,
+        }
+    };
+    chosen.iter().filter_map(complaint).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_listed_scenarios_must_fail() {
+        let chosen = ["broken", "corrected", "kept", "stale"].into();
+        let passed = ["kept", "stale"].map(String::from).into();
+        assert_eq!(
+            complaints(&chosen, &passed, &[("corrected", "why"), ("stale", "why")]),
+            [
+                "\"broken\" has not passed",
+                "\"stale\" passes, but is listed as corrected"
+            ]
+        );
+    }
+}

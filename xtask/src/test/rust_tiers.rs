@@ -1,0 +1,83 @@
+//! Assigns the Rust tests to the tiers. A test is part of `cargo xtask test`, unless it is listed here.
+
+use conformance::tier::Tier::{self, All, Ci, Short};
+
+const SIMULATOR: &str = "-p simulator --lib";
+const PROPERTIES: &str = "-p rights-and-cost --lib";
+
+/// A program, the beginning of its tests' names, and their lowest tier. The first row that matches a test counts.
+#[rustfmt::skip]
+const TIERS: &[(&str, &str, Tier)] = &[
+    // These repeat a simulation or a property of CI, to test its judge or its determinism.
+    (SIMULATOR, "a_seed_is_deterministic", All),
+    (SIMULATOR, "a_change_of_the_lead_that_loses_or_repeats_is_detected", All),
+    (SIMULATOR, "bridges::planted_faults_are_detected", All),
+    (SIMULATOR, "cluster::reattaching::each_omitted_rule_is_detected", All),
+    (PROPERTIES, "rights::a_seed_repeats_its_run", All),
+    (PROPERTIES, "rights::the_judge_catches_a_planted_configuration", All),
+    // Of the simulations, a newcomer runs the seeds that have found a fault, and the data of all releases.
+    (SIMULATOR, "regression_seeds", Short),
+    (SIMULATOR, "bridges::regression_seeds", Short),
+    (SIMULATOR, "cluster::reattaching::regression_seeds", Short),
+    (SIMULATOR, "cluster::tests::regression_seeds", Short),
+    (SIMULATOR, "frontends::regression_seeds", Short),
+    (SIMULATOR, "fixture::", Short),
+    (SIMULATOR, "", Ci),
+    // These start whole servers.
+    ("-p troika --test=operator", "", Ci),
+    (PROPERTIES, "", Ci),
+];
+
+fn rows(program: &str) -> impl Iterator<Item = (&'static str, Tier)> {
+    let own = TIERS.iter().filter(move |(name, ..)| *name == program);
+    own.map(|(_, start, tier)| (*start, *tier))
+}
+
+fn of_test(program: &str, test: &str) -> Tier {
+    let found = rows(program).find(|(start, _)| test.starts_with(start));
+    found.map_or(Short, |(_, tier)| tier)
+}
+
+/// The lowest tier that must build a program.
+pub fn of_program(program: &str) -> Tier {
+    rows(program).fold(of_test(program, ""), |lowest, (_, tier)| lowest.min(tier))
+}
+
+/// Gives all tests of a program their tiers. A row without a test is an error, so that a rename is noticed.
+pub fn assign(program: &str, tests: Vec<String>) -> Result<Vec<(Tier, String)>, String> {
+    match rows(program).find(|(start, _)| !tests.iter().any(|test| test.starts_with(start))) {
+        Some((start, _)) => Err(format!(
+            "{} lists \"{start}\", which {program} lacks",
+            file!()
+        )),
+        None => Ok(tests
+            .into_iter()
+            .map(|test| (of_test(program, &test), test))
+            .collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::selection::CargoTarget;
+    use super::*;
+
+    #[test]
+    fn each_row_needs_its_program_and_a_test() {
+        let targets = CargoTarget::all().unwrap();
+        for (program, ..) in TIERS {
+            assert!(targets.iter().any(|it| it.name() == *program), "{program}");
+            assert!(assign(program, Vec::new()).is_err());
+        }
+    }
+
+    #[test]
+    fn a_program_is_built_for_the_lowest_tier_of_its_tests() {
+        let programs = [
+            "-p troika --test=operator",
+            "-p simulator --lib",
+            "-p mqtt --lib",
+        ];
+        assert_eq!(programs.map(of_program), [Ci, Short, Short]);
+    }
+}
