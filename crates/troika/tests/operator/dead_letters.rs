@@ -6,6 +6,7 @@ use crate::control::{bench, done, fails, fields, json as shown};
 use crate::holding_consumer::{HoldingConsumer, listener};
 use crate::http::{GUEST, call, start};
 use crate::messages::{declare, ids, publish, ready, reject, reject_from};
+use crate::waiting::until;
 
 /// The broker reads them from its log, which takes a moment.
 #[test]
@@ -25,6 +26,11 @@ fn dead_letters_on_their_way_are_not_overlooked() {
     assert!(bench(amqp, &fill).status().unwrap().success());
     let mut consumer = HoldingConsumer::hold(dir, "jobs", MESSAGES);
     consumer.reject();
+    // A rejection has no answer, and a request on another connection can overtake it in a worker.
+    until("the rejection has begun", || {
+        let jobs = call(api, GUEST, "GET", "/queues/%2F/jobs", "").json();
+        jobs["messages_unacknowledged"] != MESSAGES
+    });
     let all = r#"{"all": true, "to": "archive"}"#;
     let retry = "/troika/dead-letters/%2F/dead/retry";
     let retried = call(api, GUEST, "POST", retry, all);

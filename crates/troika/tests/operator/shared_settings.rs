@@ -361,6 +361,8 @@ fn the_founder_names_the_cluster_and_every_leader_has_its_rule_for_passwords() {
             .then_some(())
             .ok_or(said)
     });
+    // A change counts only after the cluster has noted the first file of each member.
+    nodes.expect(1, "ann", [false; 3]);
     for node in 0..3 {
         nodes.reload(node, &format!("amqp.cluster_name = 'shop'\n{text}"));
     }
