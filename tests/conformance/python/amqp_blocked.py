@@ -9,8 +9,10 @@ from scenario import run
 
 def publishers_are_blocked_until_consumers_have_drained(s):
     queue = s.name("blocked")
-    # A cluster logs the messages of an auto-delete queue, so they would not fill the memory.
-    hog = Hog(s, queue, auto_delete="follower" not in s.args)
+    if "follower" in s.args:
+        # A cluster logs the queues that a worker declares, so their messages would not fill the memory.
+        s.request(f"/queues/%2F/{queue}", "PUT", {"durable": False, "auto_delete": True}).close()
+    hog = Hog(s, queue, auto_delete=True)
     hog.fill()
     publisher, told = hog.connection, hog.told
     # Those before it have ended by themselves.

@@ -6,7 +6,8 @@ To be run with a memory limit of 128 MB.
 
 import json
 from concurrent.futures import ThreadPoolExecutor
-from urllib.request import Request, urlopen
+from urllib.error import HTTPError
+from urllib.parse import urlsplit
 
 from pika import BasicProperties
 from pika.exceptions import ChannelClosedByBroker
@@ -78,13 +79,9 @@ def uploads_beyond_the_limit_all_finish(s):
     s.ok(f"{UPLOADERS} concurrent uploads are confirmed")
 
 
-def get(s, path):
-    url = f"http://{s.host}:{s.args['management']}/api{path}"
-    return urlopen(Request(url, headers={"Authorization": "Basic Z3Vlc3Q6Z3Vlc3Q="}))
-
-
 def backlog_findings(s):
-    return [it["text"] for it in json.load(get(s, "/troika/diagnosis"))["findings"] if it["code"] == "backlog_blocks"]
+    findings = json.load(s.request("/troika/diagnosis"))["findings"]
+    return [it["text"] for it in findings if it["code"] == "backlog_blocks"]
 
 
 def declare_until_refused(s):
@@ -111,13 +108,27 @@ def queues_are_refused_near_the_limit(s):
     s.ok("queues with large arguments are refused near the limit")
 
 
+def request_long_list(s):
+    """A follower cannot stream an answer. It advises to ask the leader."""
+    path = "/queues?page=1&page_size=40&name=padded"
+    try:
+        return s.request(path)
+    except HTTPError as refusal:
+        if "follower" not in s.args:
+            raise
+        s.equal(503, refusal.code, "the status of the refusal")
+        s.check("send the request to the leader" in json.load(refusal)["reason"], "the refusal has advice")
+    leader = json.load(s.request("/troika/cluster"))["leader"]
+    return s.request(path, host=urlsplit(f"//{leader}").hostname)
+
+
 def a_list_that_does_not_fit_is_streamed(s):
     """The allocator returns the memory of the uploads only after seconds. Further queues must then take it."""
     page = {}
 
     def is_streamed():
         declare_until_refused(s)
-        with get(s, "/queues?page=1&page_size=40&name=padded") as answer:
+        with request_long_list(s) as answer:
             page.update(json.load(answer))
             return answer.headers["Transfer-Encoding"] == "chunked"
 

@@ -5,6 +5,7 @@ that prints no `ok` for a long time.
 """
 
 import faulthandler
+import json
 import os
 import signal
 import subprocess
@@ -12,6 +13,7 @@ import sys
 import time
 import traceback
 from queue import SimpleQueue
+from urllib.request import Request, urlopen
 
 import pika
 
@@ -36,6 +38,12 @@ class Scenario:
 
     def open(self, **options):
         return pika.BlockingConnection(self.parameters(**options))
+
+    def request(self, path, method="GET", body=None, host=None):
+        """The response of the management API to the user guest."""
+        url = f"http://{host or self.host}:{self.args['management']}/api{path}"
+        headers = {"Authorization": "Basic Z3Vlc3Q6Z3Vlc3Q=", "Content-Type": "application/json"}
+        return urlopen(Request(url, None if body is None else json.dumps(body).encode(), headers, method=method))
 
     def kill_server(self):
         """Has the server killed with SIGKILL, and returns when it, or the one that stood by, listens."""
