@@ -7,7 +7,7 @@ use serde_json::json;
 use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView, TakeTopology};
 use server::net::tls::certificates;
 use server::nodes::shared_settings::SharedValues;
-use server::setup::users;
+use server::setup::{earlier_data, users};
 use server::system::alarm::AlarmLimits;
 
 use super::page::Page;
@@ -33,7 +33,9 @@ pub(super) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, Cont
 /// A row for each key, with what the server has chosen for those that are not set. A node of a cluster shows
 /// the shared settings that are in effect.
 fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
-    let (mut config, limits) = handle.ask(TakeSettings)?;
+    let (config, limits) = handle.ask(TakeSettings)?;
+    let topology = handle.ask(InAnyRole(TakeTopology))?;
+    let mut config = earlier_data::with_defaults(&config, &topology).unwrap_or(config);
     let configured_disk = AlarmLimits::of(&config).disk_free_bytes;
     let configured_memory = config.limits.memory_bytes;
     config.limits.memory_bytes = Some(limits.memory_bytes);
@@ -43,7 +45,7 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     config.listeners.close_unused_defaults();
     config.access.anonymous_networks = Some(users::anonymous(&config).networks);
     let mut rows: Vec<_> = config.effective_settings().into_iter().map(row).collect();
-    if let Some(shared) = SharedValues::in_effect(&handle.ask(InAnyRole(TakeTopology))?) {
+    if let Some(shared) = SharedValues::in_effect(&topology) {
         config = shared.replace_in(&config);
         for (row, setting) in rows.iter_mut().zip(config.effective_settings()) {
             if row.value != setting.value {

@@ -158,7 +158,7 @@ impl BrokerEngine {
         // A new cluster goes from the first machine version to the last in one step.
         let found_earlier_data = (MACHINE_VERSION_THIRD..MACHINE_VERSION_FIFTH)
             .contains(&summary.machine_version())
-            || checked.lacks_seek_table();
+            || checked.has_earlier_writer();
         // From here on, the directory is changed.
         let (mut store, recovered) = checked.open()?;
         let identity = recovered.node;

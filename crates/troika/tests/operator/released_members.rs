@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::control::{done, fields, troika};
 use crate::mqtt_objects::device::merges_subscription_ids;
 use crate::released_protocols::{check_accounts, check_protocols};
-use crate::server::OperatorServer;
+use crate::server::{OperatorServer, free_address};
 use crate::upgrade::{copy, fixture};
 use crate::waiting::Polling;
 
@@ -286,4 +286,23 @@ fn a_node_and_its_backups_keep_the_mqtt_defaults_of_their_release() {
             server.process.end();
         }
     }
+}
+
+/// It opens its log twice before it leads, as after a first start that has failed.
+#[test]
+fn a_node_of_b3e03e10_keeps_its_mqtt_defaults_if_it_founds_a_cluster_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, own) = (dir.path(), free_address());
+    fs::write(dir.join("secret"), "0123456789abcdef").unwrap();
+    let config = format!(
+        "cluster = {{ nodes = ['{own}'], advertise = '{own}', listen = '{own}', secret_file = 'secret' }}"
+    );
+    let _server = start(dir, "b3e03e10/node", &config);
+    until(dir, "cluster status", |status| status["role"] == "leader");
+    assert!(merges_subscription_ids(dir));
+    let settings = ask(dir, "list settings");
+    for key in ["mqtt.merge_subscription_ids", "mqtt.full_queue_refuses_all"] {
+        assert_eq!(row(&settings, "key", key)["value"], true);
+    }
+    assert!(!done(dir, "changes").contains("0.4.0"));
 }

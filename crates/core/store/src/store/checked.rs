@@ -94,9 +94,9 @@ impl CheckedStore {
         self.member.as_ref().map(MemberFile::record)
     }
 
-    /// Whether a single node's last sealed segment proves that its writer knew no seek tables.
-    pub fn lacks_seek_table(&self) -> bool {
-        self.log.lacks_seek_table()
+    /// Whether a single node's log is known to come straight from release 0.4.0 or earlier.
+    pub fn has_earlier_writer(&self) -> bool {
+        self.log.has_earlier_writer
     }
 
     /// The entries after the checkpoint.

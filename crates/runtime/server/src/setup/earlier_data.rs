@@ -1,7 +1,7 @@
 //! Data that comes straight from release 0.4.0 or earlier keeps the defaults that 0.5.0 has changed.
 //!
-//! Only the first start can [tell](engine::BrokerEngine::found_earlier_data), so it logs a mark. With the log, the
-//! mark reaches the other members and the backups.
+//! Only a node that has had that data can [tell](engine::BrokerEngine::found_earlier_data), so its first lead logs a
+//! mark. With the log, the mark reaches the other members and the backups.
 
 use broker::topology::{Topology, TopologyChange};
 use config::ServerConfig;
@@ -40,7 +40,7 @@ pub(crate) fn mark(handle: &ControlHandle) -> Result<(), ServerError> {
 }
 
 /// The configuration with the defaults of 0.4.0, if the data has the mark.
-pub(crate) fn with_defaults(config: &ServerConfig, topology: &Topology) -> Option<ServerConfig> {
+pub fn with_defaults(config: &ServerConfig, topology: &Topology) -> Option<ServerConfig> {
     topology.parameter(MARK)?;
     let mut config = config.clone();
     config.mqtt.merge_subscription_ids.get_or_insert(true);

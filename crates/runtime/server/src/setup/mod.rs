@@ -1,7 +1,7 @@
 //! What the configuration means for the engine and the topology.
 
 pub mod apply_changes;
-pub(crate) mod earlier_data;
+pub mod earlier_data;
 pub mod engine_settings;
 pub(crate) mod lead_setup;
 pub(crate) mod node_config;
