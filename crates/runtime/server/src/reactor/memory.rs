@@ -17,7 +17,8 @@ impl Reactor {
         }
         let parsed_bytes = self.event_loop.connections.workers.record_bytes();
         account.set_messages((engine.held_bytes() + parsed_bytes) as u64);
-        account.set_resident(process.resident_bytes);
+        // The kernel maps as much of the program as it likes, and can drop that at any time.
+        account.set_resident(self.monitor.heap_bytes());
         if account.is_process_too_large() {
             request_trim();
         }

@@ -157,13 +157,16 @@ impl ResourceMonitor {
     /// The usage now, not that of the last check.
     pub fn measure(&self) -> ResourceUsage {
         let mut usage = ResourceUsage::measure(&self.data_dir);
-        usage.resident_bytes = usage.resident_bytes.filter(|_| self.owns_process);
+        if !self.owns_process {
+            (usage.resident_bytes, usage.heap_bytes) = (None, None);
+        }
         usage
     }
 
     /// For a test whose clients share the process: its size counts as unknown from now on.
     pub fn ignore_process_size(&mut self) {
-        (self.owns_process, self.usage.resident_bytes) = (false, None);
+        self.owns_process = false;
+        self.usage = self.measure();
     }
 
     /// What histories and topics must give up, if the disk was measured since the last call.
@@ -369,6 +372,11 @@ impl ResourceMonitor {
         }
     }
 
+    /// As of the last check; 0 if it is unknown.
+    pub fn heap_bytes(&self) -> u64 {
+        self.usage.heap_bytes.unwrap_or(0)
+    }
+
     /// The disk usage, if it was measured since the last call.
     pub fn take_disk(&mut self) -> Option<DiskUsage> {
         let disk = self.usage.disk;
@@ -460,6 +468,7 @@ mod tests {
 
     const PLENTY: ResourceUsage = ResourceUsage {
         resident_bytes: Some(10),
+        heap_bytes: None,
         disk: Some(disk(u64::MAX)),
     };
 
@@ -572,6 +581,7 @@ mod tests {
         let worst = ResourceUsage {
             resident_bytes: Some(u64::MAX),
             disk: Some(disk(0)),
+            ..PLENTY
         };
         assert_eq!(
             none.next_alarms(Alarms::NONE, worst, u64::MAX, false),
@@ -664,6 +674,7 @@ mod tests {
         monitor.usage = ResourceUsage {
             resident_bytes: Some(900_000_000),
             disk: Some(disk(1_234_567)),
+            ..PLENTY
         };
         let alarms = |memory, disk| Alarms { memory, disk };
         for (before, now, lines) in [

@@ -10,6 +10,8 @@ use gateway::frontend::DiskUsage;
 pub struct ResourceUsage {
     /// The resident memory of the whole process.
     pub resident_bytes: Option<u64>,
+    /// The part of it that is no mapped file, such as the program.
+    pub heap_bytes: Option<u64>,
     pub disk: Option<DiskUsage>,
 }
 
@@ -19,6 +21,7 @@ impl ResourceUsage {
         let size = platform::current().process_size();
         ResourceUsage {
             resident_bytes: size.map(|size| size.resident_bytes),
+            heap_bytes: size.map(|size| size.heap_bytes),
             disk: disk(data_dir),
         }
     }

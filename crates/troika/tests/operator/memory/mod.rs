@@ -15,6 +15,7 @@ mod jms_client;
 mod rocket_client;
 mod server;
 mod stalled_consumers;
+mod stored_objects;
 
 use std::time::{Duration, Instant};
 
