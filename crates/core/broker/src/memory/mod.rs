@@ -102,7 +102,7 @@ impl MemoryAccount {
         self.0.message_bytes.store(bytes, Relaxed);
     }
 
-    /// Sets the measured size of the process. While it exceeds the limit, only small holders may grow.
+    /// Sets the size of the process without mapped files. While it exceeds the limit, only small holders may grow.
     pub fn set_resident(&self, bytes: u64) {
         self.0.resident_bytes.store(bytes, Relaxed);
     }
