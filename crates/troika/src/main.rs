@@ -268,7 +268,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::DeadLetters(verb)) => verb.run(cli::dead_letters)?,
         Some(Verb::Group(verb)) => verb.run(cli::change_group)?,
         Some(Verb::Cluster(task)) => cluster::run(task)?,
-        Some(Verb::Import(options)) => import::import(&options)?,
+        Some(Verb::Import(options)) => return Ok(import::import(&options)?),
         Some(Verb::Backup(options)) => backup::back_up(options)?,
         Some(Verb::Restore(options)) => backup::restore(options)?,
         Some(Verb::Bench(options)) => bench::bench(*options)?,

@@ -35,6 +35,7 @@ mod grpc;
 mod holding_consumer;
 mod http;
 mod ignored;
+mod import_verdict;
 mod inspect;
 mod jms_producer;
 mod jms_topics;

@@ -99,8 +99,7 @@ impl TranslatedSettings {
             return rocketmq::translate(path, None, rocketmq::SettingsAboveConf::default());
         }
         match activemq::find(path) {
-            Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL)
-                .map(TranslatedSettings::without_store),
+            Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
             None => rabbitmq::translate(Some(path), &[], rabbitmq::ConfSurroundings::default()),
         }
     }

@@ -9,12 +9,15 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use api::definitions::{DefinitionNote, DefinitionOutcome, repeated_key};
+use broker::id::NamespaceId;
+use broker::node::Node;
 use broker::topology::{NamespaceAccess, Topology};
 use config::{PasswordRule, ServerConfig, text_file};
 use serde_json::{Map, Value};
 use server::error::ServerError;
 use server::parts::DefinitionsFile;
 use server::setup::apply_changes::ApplyChanges;
+use server::setup::vhosts;
 use sha2::{Digest, Sha256};
 
 use super::import::Definitions;
@@ -146,6 +149,17 @@ pub fn read(
         was_imported: is_stored(&config.data_dir.0.join(HASH_FILE), &sha256),
         sha256,
     }))
+}
+
+/// What the first start of a server would lose of a file. Fails if that start would.
+pub fn losses(path: &Path, config: &ServerConfig) -> Result<Vec<DefinitionNote>, String> {
+    let (document, _) = read_document(path, config, &mut Vec::new())?;
+    let mut topology = Node::new(engine::node_config()).topology().clone();
+    let vhosts = vhosts::changes(&topology, config).into_iter();
+    let vhosts = vhosts.map(|change| (NamespaceId::DEFAULT, change));
+    let Ok(_) = ApplyChanges::apply(&mut topology, vhosts.collect());
+    let Ok(report) = as_configured(&document, config)?.import(&mut topology);
+    lost_restriction(&report.notes, &topology).map_or(Ok(report.notes), Err)
 }
 
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.

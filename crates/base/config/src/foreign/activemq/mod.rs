@@ -129,7 +129,7 @@ pub(crate) fn change_store(keys: &mut [TranslatedKey], outcome: &KeyOutcome) {
 
 impl TranslatedSettings {
     /// For a printed `troika.toml`, which has no key for a store.
-    pub(crate) fn without_store(mut self) -> TranslatedSettings {
+    pub fn without_store(mut self) -> TranslatedSettings {
         if self.activemq_store.take().is_some() {
             let how = "the printed file has no store; for master and slave, start with this XML, or give \
                        both one data_dir and the second standby = true";

@@ -1,0 +1,157 @@
+//! `troika import`: prints the `troika.toml` for the configuration of another broker, and a verdict.
+
+mod verdict;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Args;
+use config::foreign::rocketmq::{self, ImportedCluster};
+use config::foreign::{TranslatedSettings, activemq};
+use config::{ConfigError, ServerConfig};
+use control::rabbitmq::definitions::load;
+use terminal::say::{complain, complain_plainly, print};
+
+use verdict::ImportVerdict;
+
+/// Print the troika.toml that is equivalent to a rabbitmq.conf, an activemq.xml or a broker.conf
+///
+/// Standard error says for each key whether it is taken, without effect, or refused, and ends with a
+/// verdict: the files work as they are, work with differences, or do not work. The command fails if a server would
+/// refuse the configuration. For the files of RocketMQ's masters and slaves, it prints
+/// the troika.toml of each node of a cluster.
+#[derive(Args)]
+pub struct ImportOptions {
+    /// A rabbitmq.conf, a directory like /etc/rabbitmq, an activemq.xml, ActiveMQ's directory, a broker.conf, or
+    /// the files of RocketMQ's masters and slaves or their directory
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// The names of the three nodes of that cluster [default: each brokerIP1, else node1,node2,node3]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    nodes: Vec<String>,
+    /// Print only the file of this node
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// Exit with 0 only if the files work as they are, with 1 if they do not work, and otherwise with 4
+    #[arg(long)]
+    strict: bool,
+}
+
+pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
+    let files = match options.files.as_slice() {
+        [folder] if folder.is_dir() && activemq::find(folder).is_none() => {
+            Some(rocketmq::find(folder)).filter(|found| !found.is_empty())
+        }
+        _ => None,
+    };
+    let verdict = match files.as_deref().unwrap_or(&options.files) {
+        [file] if options.nodes.is_empty() && options.node.is_none() => import_file(file)?,
+        files => import_cluster(files, options)?,
+    };
+    complain_plainly(&verdict.to_string());
+    Ok(if options.strict {
+        verdict.strict_exit_code()
+    } else {
+        verdict.exit_code()
+    })
+}
+
+fn import_file(file: &Path) -> Result<ImportVerdict, String> {
+    let translation = match TranslatedSettings::of_file(file) {
+        Ok(translation) => translation.with_plugins_of(file),
+        Err(error @ ConfigError::Unreadable { .. }) => return Err(error.to_string()),
+        Err(error) => {
+            let mut verdict = ImportVerdict::default();
+            complain(format_args!("{error}"));
+            verdict.add_obstacle(error.to_string());
+            return Ok(verdict);
+        }
+    };
+    // The verdict is about a server that starts from the files, which can say more than the printed text.
+    let mut verdict = ImportVerdict::of(&translation);
+    let translation = translation.without_store();
+    report(&translation);
+    let text = translation.to_toml();
+    print(format_args!("{text}"));
+    if let Some(config) = parse_printed(&text, &mut verdict) {
+        check_definitions(config, file, &mut verdict);
+    }
+    Ok(verdict)
+}
+
+fn import_cluster(files: &[PathBuf], options: &ImportOptions) -> Result<ImportVerdict, String> {
+    let cluster =
+        ImportedCluster::of_files(files, &options.nodes).map_err(|error| error.to_string())?;
+    let is_chosen = |name: &String| options.node.as_ref().is_none_or(|node| node == name);
+    let chosen = Vec::from_iter(cluster.nodes.iter().filter(|(name, _)| is_chosen(name)));
+    if chosen.is_empty() {
+        let names = Vec::from_iter(cluster.nodes.iter().map(|(name, _)| name.as_str()));
+        return Err(format!("--node must be one of {}", names.join(", ")));
+    }
+    report(&cluster.shared);
+    for (name, text) in chosen {
+        print(format_args!("# troika.toml of {name}\n{text}"));
+    }
+    let mut verdict = ImportVerdict::of(&cluster.shared);
+    for (_, text) in &cluster.nodes {
+        if parse_printed(text, &mut verdict).is_none() {
+            break;
+        }
+    }
+    Ok(verdict)
+}
+
+fn report(translation: &TranslatedSettings) {
+    for key in &translation.keys {
+        complain_plainly(&key.to_string());
+    }
+    for difference in &translation.differences {
+        complain_plainly(&format!("note: {difference}"));
+    }
+    for warning in &translation.warnings {
+        complain_plainly(&format!("warning: {warning}"));
+    }
+}
+
+/// The configuration of a server with the printed `text`, or `None` after an error message.
+fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig> {
+    if !verdict.starts() {
+        complain(format_args!(
+            "some keys are refused: the printed configuration does not have them"
+        ));
+        return None;
+    }
+    // The nodes have their own names; this machine need not be one of them.
+    let is_for_pods = text.contains("discovery = \"ordinal\"");
+    let name = is_for_pods.then(|| ("RABBITMQ_NODENAME".into(), "rabbit@pod-0".into()));
+    ServerConfig::parse(Path::new("troika.toml"), text, name, [])
+        .inspect_err(|error| {
+            complain(format_args!(
+                "a server would refuse the printed configuration: {error}"
+            ));
+            verdict.add_obstacle(error.to_string());
+        })
+        .ok()
+}
+
+/// Imports the definitions file on trial. Its path is that of the server's machine, so a file of the same name beside
+/// the configuration also counts.
+fn check_definitions(mut config: ServerConfig, source: &Path, verdict: &mut ImportVerdict) {
+    let Some(named) = config.definitions.file.take() else {
+        return;
+    };
+    let folder = Some(source).filter(|it| it.is_dir()).or(source.parent());
+    let beside = folder.zip(named.file_name());
+    let beside = beside.map(|(folder, name)| folder.join(name));
+    let mut places = [named.clone()].into_iter().chain(beside);
+    let Some(file) = places.find(|path| path.exists()) else {
+        return verdict.add_unchecked(format!(
+            "the definitions in {}, which is neither there nor beside the configuration",
+            named.display()
+        ));
+    };
+    match load::losses(&file, &config) {
+        Ok(notes) => verdict.add_definitions(notes),
+        Err(reason) => verdict.add_failed_import(format!("{}: {reason}", file.display())),
+    }
+}

@@ -1,0 +1,232 @@
+//! The summary with which `troika import` ends: whether the files work, and what applications would notice.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::process::ExitCode;
+
+use api::definitions::{DefinitionNote, DefinitionOutcome};
+use config::foreign::{KeyOutcome, TranslatedSettings};
+
+/// With `--strict`, for files that work with differences, or that were not checked whole.
+const DIFFERS: u8 = 4;
+/// A finding names this many of the settings or objects that it is about.
+const SUBJECTS_MAX: usize = 3;
+/// The original ignores a key with this reason, too.
+const UNKNOWN_TO_ORIGINAL: &str = "RocketMQ has no such key";
+
+/// Whether a server can take the place of the original with its files.
+#[derive(Default)]
+pub struct ImportVerdict {
+    /// Why a server does not start.
+    obstacles: Findings,
+    /// The obstacles are only in a definitions file, which the exit code ignores without `--strict`.
+    has_only_failed_import: bool,
+    /// What an application, a login or a health check could notice.
+    differences: Findings,
+    /// What the files name, but this machine does not have.
+    unchecked: Findings,
+    /// The number of settings whose absence nobody notices.
+    trifles: usize,
+}
+
+/// Reasons in the order of their first appearance, each with the settings or objects that it is about.
+#[derive(Default)]
+struct Findings {
+    subjects: Vec<(String, Vec<String>)>,
+    positions: HashMap<String, usize>,
+}
+
+impl ImportVerdict {
+    pub fn of(translation: &TranslatedSettings) -> ImportVerdict {
+        let mut verdict = ImportVerdict::default();
+        for key in &translation.keys {
+            let subject = || Some(format!("{} ({})", key.key, key.place));
+            match &key.outcome {
+                KeyOutcome::Taken(_) => {}
+                KeyOutcome::WithoutEffect(_) => verdict.trifles += 1,
+                KeyOutcome::Omitted(why) if why.starts_with(UNKNOWN_TO_ORIGINAL) => {
+                    verdict.trifles += 1;
+                }
+                KeyOutcome::Omitted(why) => {
+                    verdict
+                        .differences
+                        .add(subject(), format!("left out: {why}"));
+                }
+                KeyOutcome::Changed(how) => verdict.differences.add(subject(), how.clone()),
+                KeyOutcome::Refused(why) => verdict.obstacles.add(subject(), why.clone()),
+            }
+        }
+        for difference in &translation.differences {
+            verdict.differences.add(None, (*difference).to_owned());
+        }
+        verdict
+    }
+
+    pub fn add_obstacle(&mut self, reason: String) {
+        self.obstacles.add(None, reason);
+    }
+
+    /// Adds why the definitions file would stop the start.
+    pub fn add_failed_import(&mut self, reason: String) {
+        self.has_only_failed_import = self.starts();
+        self.add_obstacle(reason);
+    }
+
+    pub fn add_unchecked(&mut self, reason: String) {
+        self.unchecked.add(None, reason);
+    }
+
+    /// Adds what the import of a definitions file loses.
+    pub fn add_definitions(&mut self, notes: Vec<DefinitionNote>) {
+        for note in notes {
+            let subject = match (note.name.as_str(), &note.vhost) {
+                ("", _) => note.category,
+                (name, None) => format!("{name:?} of the {}", note.category),
+                (name, Some(vhost)) => format!("{name:?} of the {} in {vhost:?}", note.category),
+            };
+            let reason = match note.outcome {
+                DefinitionOutcome::Created | DefinitionOutcome::Changed => continue,
+                DefinitionOutcome::Approximated => note.reason,
+                DefinitionOutcome::Refused => format!("left out: {}", note.reason),
+            };
+            self.differences.add(Some(subject), reason);
+        }
+    }
+
+    pub fn starts(&self) -> bool {
+        self.obstacles.is_empty()
+    }
+
+    /// Says only whether a server accepts the printed configuration.
+    pub fn exit_code(&self) -> ExitCode {
+        ExitCode::from(u8::from(!self.starts() && !self.has_only_failed_import))
+    }
+
+    pub fn strict_exit_code(&self) -> ExitCode {
+        if !self.starts() {
+            ExitCode::FAILURE
+        } else if self.differences.is_empty() && self.unchecked.is_empty() {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::from(DIFFERS)
+        }
+    }
+}
+
+impl fmt::Display for ImportVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (obstacles, differences) = (&self.obstacles, &self.differences);
+        match (obstacles.is_empty(), differences.is_empty()) {
+            (true, true) => write!(f, "Verdict: it works as it is.")?,
+            (true, false) => write!(f, "Verdict: it works, with these differences:{differences}")?,
+            (false, _) => write!(
+                f,
+                "Verdict: it does not work. The server does not start, because of this:{obstacles}"
+            )?,
+        }
+        if !obstacles.is_empty() && !differences.is_empty() {
+            write!(f, "\nWithout that, these differences remain:{differences}")?;
+        }
+        if !self.unchecked.is_empty() {
+            write!(f, "\nThis was not checked:{}", self.unchecked)?;
+        }
+        match self.trifles {
+            0 => Ok(()),
+            1 => write!(
+                f,
+                "\nOne setting has no effect, which applications do not notice."
+            ),
+            many => write!(
+                f,
+                "\n{many} settings have no effect, which applications do not notice."
+            ),
+        }
+    }
+}
+
+impl Findings {
+    fn is_empty(&self) -> bool {
+        self.subjects.is_empty()
+    }
+
+    fn add(&mut self, subject: Option<String>, reason: String) {
+        let position = self.positions.entry(reason).or_insert_with_key(|reason| {
+            self.subjects.push((reason.clone(), Vec::new()));
+            self.subjects.len() - 1
+        });
+        self.subjects[*position].1.extend(subject);
+    }
+}
+
+/// Each finding begins a new line.
+impl fmt::Display for Findings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (reason, subjects) in &self.subjects {
+            let (named, others) = subjects.split_at(subjects.len().min(SUBJECTS_MAX));
+            match (named.join(", ").as_str(), others.len()) {
+                ("", _) => write!(f, "\n- {reason}")?,
+                (named, 0) => write!(f, "\n- {named}: {reason}")?,
+                (named, more) => write!(f, "\n- {named} and {more} more: {reason}")?,
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken, WithoutEffect};
+    use config::foreign::TranslatedKey;
+
+    use super::*;
+
+    fn check(outcomes: &[KeyOutcome], codes: [u8; 2], text: &str) {
+        let mut translation = TranslatedSettings::default();
+        for (line, outcome) in (1..).zip(outcomes) {
+            translation.keys.push(TranslatedKey {
+                place: format!("f:{line}"),
+                key: format!("k{line}"),
+                outcome: outcome.clone(),
+            });
+        }
+        let verdict = ImportVerdict::of(&translation);
+        assert_eq!(verdict.to_string(), text);
+        assert_eq!(
+            [verdict.exit_code(), verdict.strict_exit_code()],
+            codes.map(ExitCode::from)
+        );
+    }
+
+    #[test]
+    fn trifles_are_only_counted() {
+        check(&[Taken("a".into())], [0, 0], "Verdict: it works as it is.");
+        check(
+            &[WithoutEffect("a".into()), WithoutEffect("b".into())],
+            [0, 0],
+            "Verdict: it works as it is.\n2 settings have no effect, which applications do not notice.",
+        );
+    }
+
+    #[test]
+    fn settings_with_one_reason_share_a_line() {
+        let mut outcomes = vec![Omitted("a".into()); 5];
+        outcomes.insert(1, Changed("b".into()));
+        check(
+            &outcomes,
+            [0, 4],
+            "Verdict: it works, with these differences:\n\
+             - k1 (f:1), k3 (f:3), k4 (f:4) and 2 more: left out: a\n\
+             - k2 (f:2): b",
+        );
+    }
+
+    #[test]
+    fn obstacles_precede_differences() {
+        check(
+            &[Changed("a".into()), Refused("b".into())],
+            [1, 1],
+            "Verdict: it does not work. The server does not start, because of this:\n- k2 (f:2): b\n\
+             Without that, these differences remain:\n- k1 (f:1): a",
+        );
+    }
+}
