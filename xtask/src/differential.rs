@@ -6,6 +6,7 @@
 
 mod amqp10;
 mod bridges;
+mod files;
 mod logins;
 mod mqtt;
 mod networks;
@@ -24,7 +25,7 @@ use crate::peers::install;
 use crate::root;
 
 pub const USAGE: &str =
-    "       cargo xtask differential amqp|http|activemq|stomp|stomp-activemq [--record] [--only TEXT] [--troika FILE]
+    "       cargo xtask differential amqp|http|activemq|stomp|stomp-activemq|files [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]
@@ -36,6 +37,7 @@ pub const HELP: &str =
         mqtt         the same for MQTT, also with Mosquitto
         stream       the same for the stream protocol, with RabbitMQ, as root
         logins       compares whom outside backends admit, with the same settings of RabbitMQ and of ActiveMQ
+        files        starts each original and Troika with the same files, and compares ports and logins over restarts
         stomp        compares RabbitMQ's dialect of STOMP, and stomp-activemq the other one
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
@@ -57,6 +59,8 @@ enum ComparedApi {
     Stream,
     /// By outside backends.
     Logins,
+    /// Ports and logins, with the same files.
+    Files,
     /// RabbitMQ's.
     Http,
     /// ActiveMQ's.
@@ -94,6 +98,7 @@ impl DifferentialPlan {
             Some((&"mqtt", rest)) => (ComparedApi::Mqtt, rest),
             Some((&"stream", rest)) => (ComparedApi::Stream, rest),
             Some((&"logins", rest)) => (ComparedApi::Logins, rest),
+            Some((&"files", rest)) => (ComparedApi::Files, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"stomp", rest)) => (ComparedApi::Stomp, rest),
@@ -121,6 +126,7 @@ impl DifferentialPlan {
                         | ComparedApi::Activemq
                         | ComparedApi::Stomp
                         | ComparedApi::StompActivemq
+                        | ComparedApi::Files
                 )
             {
                 plan.arguments.push("record=true".into());
@@ -155,6 +161,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::Mqtt => return mqtt::run(only, troika),
         ComparedApi::Stream => return stream::run(only, troika),
         ComparedApi::Logins => return logins::run(only, troika),
+        ComparedApi::Files => return files::run(&plan.arguments, troika),
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
@@ -210,6 +217,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         | ComparedApi::Mqtt
         | ComparedApi::Stream
         | ComparedApi::Logins
+        | ComparedApi::Files
         | ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers

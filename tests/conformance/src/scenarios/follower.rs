@@ -31,6 +31,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("logins by backends", OWN_SERVERS),
     ("otel_traces", OWN_SERVERS),
     ("logins_", OWN_SERVERS),
+    ("differential files", OWN_SERVERS),
     ("token_provider", OWN_SERVERS),
     ("networks.Networks", OWN_SERVERS),
     ("rocketmq.Migration", OWN_SERVERS),

@@ -21,6 +21,7 @@ mod tests;
 mod threaded;
 mod tiers;
 mod tokens;
+mod twins;
 
 use crate::case::{
     Case, CaseKind, ClientLocation, Program, ProgramLanguage, ScarceResource, ServerSetup, java,
@@ -228,6 +229,7 @@ const LONGEST: &[&str] = &[
     "differential http",
     "bunny",
     "logins by backends",
+    "differential files",
     "amqp_migration",
     "amqp_shovels",
     "shovels with",
@@ -421,6 +423,7 @@ fn by_subject() -> Vec<Case> {
             ..case
         });
     }
+    cases.extend(twins::cases());
     cases.push(logins::case());
     cases.extend(logins::with_directory());
     cases.extend(logins::with_services());
@@ -662,6 +665,7 @@ fn differential(api: &str, script: &str) -> Case {
         language: ProgramLanguage::Python,
         program: match api {
             "http" => "differential/compare_http",
+            "files" => "differential/compare_files",
             "activemq" => "differential/compare_activemq",
             "stomp" | "stomp_activemq" => "differential/compare_stomp",
             _ => "differential/compare",
