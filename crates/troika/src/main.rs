@@ -226,7 +226,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Serve(flags)) => serve::serve(&flags)?,
         Some(Verb::Activemq(options)) => return Ok(activemq::run(&options)?),
         Some(Verb::Mqnamesrv(options)) => rocketmq::name_server(&options)?,
-        Some(Verb::Mqbroker(options)) => rocketmq::broker(&options)?,
+        Some(Verb::Mqbroker(options)) => rocketmq::broker(options)?,
         Some(Verb::Mqcontroller(options)) => rocketmq::controller(options)?,
         Some(Verb::Mqproxy(options)) => rocketmq::run_proxy(options)?,
         Some(Verb::Mqadmin(arguments)) => return Ok(rocketmq::admin::run(&arguments.words)),

@@ -4,6 +4,7 @@ use api::json::to_json;
 use gateway::frontend::Protocol;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
+use server::setup::default_logins::after_command;
 use server::setup::users::TakePasswordRule;
 
 use super::changes;
@@ -73,7 +74,7 @@ pub(super) fn import(
     }
     let definitions = read(handle, document, vhost)?;
     let _alone = handle.lock_rewriting();
-    let report = definitions.import(&mut handle)?;
+    let report = after_command(handle, || definitions.import(&mut handle))?;
     report.log("a control request");
     for (vhost, is_on) in definitions.traced() {
         changes::trace(handle, &vhost, is_on)?;

@@ -43,10 +43,13 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     config.io_threads = Some(config.io_thread_count());
     config.listeners.remoting_vip = config.listeners.port(ListenerName::RemotingVip);
     config.listeners.close_unused_defaults();
-    config.access.anonymous_networks = Some(users::anonymous(&config).networks);
+    config.access.anonymous_networks =
+        Some(users::anonymous(&config).networks_in(&topology).to_vec());
     let mut rows: Vec<_> = config.effective_settings().into_iter().map(row).collect();
     if let Some(shared) = SharedValues::in_effect(&topology) {
         config = shared.replace_in(&config);
+        config.access.anonymous_networks =
+            Some(users::anonymous(&config).networks_in(&topology).to_vec());
         for (row, setting) in rows.iter_mut().zip(config.effective_settings()) {
             if row.value != setting.value {
                 row.value = setting.value;

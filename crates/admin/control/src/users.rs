@@ -20,6 +20,7 @@ use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
 use server::setup::apply_changes::ApplyChanges;
+use server::setup::default_logins::after_command;
 use server::setup::users::{
     TakePasswordRule, is_built_in, origin_after_change, secret_after_change,
 };
@@ -70,10 +71,12 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
     let Ok(tried) = ApplyChanges::apply(&mut draft, changes.clone());
     Result::<(), _>::from_iter(tried)?;
     let mut server = handle;
-    for some in changes.chunks(CHANGES_AT_ONCE) {
-        Result::<(), _>::from_iter(server.apply(some.to_vec())?)?;
-    }
-    Ok(())
+    after_command(handle, || {
+        for some in changes.chunks(CHANGES_AT_ONCE) {
+            Result::<(), _>::from_iter(server.apply(some.to_vec())?)?;
+        }
+        Ok(())
+    })
 }
 
 /// The topic permission is first, because it restricts what the other one allows.
@@ -156,7 +159,13 @@ fn set_user(
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
     let change = TopologyChange::SetUser(with_change(spec, change, &rule)?);
-    change_in(handle, NamespaceId::DEFAULT, change).map(drop)
+    apply_to_user(handle, change)
+}
+
+fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {
+    after_command(handle, || {
+        change_in(handle, NamespaceId::DEFAULT, change).map(drop)
+    })
 }
 
 fn with_change(
@@ -248,12 +257,7 @@ pub(super) fn delete_user(handle: &ControlHandle, name: &str) -> Result<(), Cont
     let _alone = handle.lock_rewriting();
     find_user(&handle.ask(TakeTopology)?, name)?;
     let name = name.into();
-    change_in(
-        handle,
-        NamespaceId::DEFAULT,
-        TopologyChange::DeleteUser { name },
-    )
-    .map(drop)
+    apply_to_user(handle, TopologyChange::DeleteUser { name })
 }
 
 pub(super) fn set_permission(

@@ -461,6 +461,7 @@ impl ServerConfig {
             || translation.get(earlier_dialect::KEY).is_some();
         let source = rabbitmq_plugins::rabbitmq_source(conf.as_deref(), &environment);
         let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
+        trust_sources.is_like_rabbitmq = source.is_some() || node.is_some();
         let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
             Some(place) => translation.with_rabbitmq_plugins(&table, &place),
             None => translation,
@@ -477,7 +478,9 @@ impl ServerConfig {
             image.open_ports(&mut table, &foreign);
             image.place_data(&mut table, &environment, &foreign, launch)
         });
-        trust_sources.has_rabbitmq |= image.as_ref().is_some_and(|it| it.is_for_rabbitmq);
+        let has_volume = image.as_ref().is_some_and(|it| it.is_for_rabbitmq);
+        trust_sources.has_rabbitmq |= has_volume;
+        trust_sources.is_like_rabbitmq |= has_volume;
         let open = launch.map(|launch| launch.fill(&mut table));
         let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
         let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));

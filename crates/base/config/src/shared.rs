@@ -175,6 +175,8 @@ fn user_values(user: &UserConfig) -> Value {
         tags,
         loopback_only,
         permissions,
+        // Releases without this key must have the same hash for RabbitMQ's default user.
+        initial: _,
     } = user;
     let password = password.as_ref().map(|password| match password {
         PasswordConfig::Clear(text) => json!(["clear", text]),

@@ -83,6 +83,12 @@ impl ServerConfig {
         })
     }
 
+    /// Whether the file of RocketMQ's proxy asks gRPC clients for credentials.
+    pub fn grpc_needs_credentials(&self) -> bool {
+        let launch = self.sources.as_ref().and_then(|it| it.launch.as_ref());
+        launch.is_some_and(|launch| launch.proxy_needs_credentials)
+    }
+
     /// Reads the file again, with the environment and flags of the start.
     pub fn read_again(&self) -> Result<ServerConfig, ConfigError> {
         match &self.sources {

@@ -25,6 +25,8 @@ pub struct UserConfig {
     pub loopback_only: bool,
     /// `None`: the user has full access to every virtual host.
     pub permissions: Option<Vec<PermissionConfig>>,
+    /// The entry only gives first values, which commands can change for good.
+    pub initial: bool,
 }
 
 /// What a user may do in one virtual host, as regular expressions for names.
@@ -86,6 +88,9 @@ section! {
         loopback_only: bool;
         /// Each entry names a `vhost`, and has the regular expressions `configure`, `write` and `read` for it.
         permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("full access to every virtual host");
+        /// The entry only [creates the user](../operate/access.md#initial-users). A start undoes no command, and
+        /// applies only the values that you have changed.
+        initial: bool;
     }
 }
 
@@ -101,6 +106,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             tags,
             loopback_only,
             permissions,
+            initial,
         } = written;
         let password = match (password, password_hash) {
             (Some(password), None) => Some(PasswordConfig::Clear(password)),
@@ -119,6 +125,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             tags,
             loopback_only,
             permissions,
+            initial,
         })
     }
 }
@@ -133,6 +140,7 @@ impl UserConfig {
             tags: Vec::new(),
             loopback_only: false,
             permissions: None,
+            initial: false,
         }
     }
 

@@ -146,6 +146,11 @@ pub trait Access {
         self.anonymous(peer).is_some()
     }
 
+    /// Whether gRPC clients need credentials, also where the other clients of RocketMQ need none.
+    fn grpc_needs_credentials(&self) -> bool {
+        false
+    }
+
     /// Whether trust lets a broker at this address register. Logs nothing.
     fn admit_broker(&self, _peer: &Peer) -> Result<(), Denied> {
         Err(Denied::default())

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use config::foreign::rocketmq::{self, PROXY_COMMAND, RocketmqLaunch, RocketmqPart};
+use config::foreign::rocketmq::{self, PROXY_COMMAND, ProxyFile, RocketmqLaunch, RocketmqPart};
 use config::{ConfigOverride, ListenerName, ServerConfig};
 use rustix::process::{Signal, kill_process};
 use terminal::say::{print, say};
@@ -57,7 +57,7 @@ pub struct MqbrokerOptions {
     /// Also serve gRPC clients, at port 8081
     #[arg(long)]
     enable_proxy: bool,
-    /// Written -pc: the proxy's file, for its port
+    /// Written -pc: the proxy's file [default: conf/rmq-proxy.json in ROCKETMQ_HOME, if it exists]
     #[arg(long = "proxyConfigPath", value_name = "FILE")]
     proxy_file: Option<PathBuf>,
     /// Without effect, as in RocketMQ, although many guides have them
@@ -152,11 +152,20 @@ pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
-pub fn broker(options: &MqbrokerOptions) -> Result<(), String> {
+pub fn broker(mut options: MqbrokerOptions) -> Result<(), String> {
     if options.proxy_file.is_some() && !options.enable_proxy {
         return Err("-pc is refused without --enable-proxy".into());
     }
-    let proxy_file = proxy_command::read_file(options.proxy_file.as_deref())?;
+    let mut proxy_file = ProxyFile::default();
+    if options.enable_proxy {
+        (_, proxy_file) = proxy_command::read_file(options.proxy_file.as_deref())?;
+        // RocketMQ's script then starts the proxy, which has a default for the broker's file.
+        let script = &mut options.script;
+        if script.file.is_none() && !script.names_file()? {
+            let named = proxy_file.broker_file.take();
+            script.file = named.or_else(|| rocketmq::installed_file("broker.conf"));
+        }
+    }
     let port = proxy_command::grpc_port(&proxy_file, &options.script.serve)?;
     if let Some(word) = options.assignments.iter().find(|it| !it.contains('=')) {
         return Err(format!(
@@ -183,6 +192,7 @@ pub fn broker(options: &MqbrokerOptions) -> Result<(), String> {
             false => proxy_file.name_servers,
         },
         has_proxy: options.enable_proxy,
+        proxy_needs_credentials: proxy_file.access_key.is_some(),
         ..options.script.launch(RocketmqPart::Broker)
     };
     let mut config = options.script.load(launch, flag.into_iter().chain(port))?;
@@ -254,8 +264,18 @@ impl MqScriptOptions {
             file: self.file.clone(),
             name_servers: Vec::new(),
             has_proxy: false,
+            proxy_needs_credentials: false,
             state_folder: rocketmq::state_folder(),
         }
+    }
+
+    /// Whether Troika's own settings name the broker's file.
+    fn names_file(&self) -> Result<bool, String> {
+        if self.serve.config.is_none() && std::env::var_os("TROIKA__ROCKETMQ__FILE").is_none() {
+            return Ok(false);
+        }
+        let config = self.load(self.launch(RocketmqPart::Broker), None)?;
+        Ok(config.foreign.rocketmq_file.is_some())
     }
 
     fn load(

@@ -49,9 +49,16 @@ enum MqproxyMode {
     Local,
 }
 
-pub(super) fn read_file(path: Option<&Path>) -> Result<ProxyFile, String> {
-    let read = path.map(ProxyFile::read).transpose();
-    Ok(read.map_err(|error| error.to_string())?.unwrap_or_default())
+/// The file that `-pc` names, or else that of the installation. Returns its path, too.
+pub(super) fn read_file(named: Option<&Path>) -> Result<(Option<PathBuf>, ProxyFile), String> {
+    let path = named
+        .map(Path::to_owned)
+        .or_else(|| rocketmq::installed_file("rmq-proxy.json"));
+    let read = path.as_deref().map(ProxyFile::read).transpose();
+    Ok((
+        path,
+        read.map_err(|error| error.to_string())?.unwrap_or_default(),
+    ))
 }
 
 /// The port of the file, which an option overrides.
@@ -69,10 +76,7 @@ pub(super) fn grpc_port(
 }
 
 pub fn run(options: MqproxyOptions) -> Result<(), String> {
-    let conf = std::env::var_os("ROCKETMQ_HOME").map(|home| Path::new(&home).join("conf"));
-    let usual = |name| Some(conf.as_ref()?.join(name)).filter(|file| file.exists());
-    let path = options.file.or_else(|| usual("rmq-proxy.json"));
-    let file = read_file(path.as_deref())?;
+    let (path, file) = read_file(options.file.as_deref())?;
     let mut script = MqScriptOptions {
         file: None,
         prints: false,
@@ -82,14 +86,18 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
         .mode
         .map_or(file.is_local, |mode| mode == MqproxyMode::Local)
     {
-        script.file = options.broker_file.or_else(|| usual("broker.conf"));
-        return super::broker(&MqbrokerOptions {
+        script.file = options.broker_file;
+        return super::broker(MqbrokerOptions {
             name_servers: options.name_servers,
             enable_proxy: true,
             proxy_file: path,
             assignments: Vec::new(),
             script,
         });
+    }
+    if let Some(path) = &path {
+        file.check_separate(path)
+            .map_err(|error| error.to_string())?;
     }
     let name_servers = name_servers(options.name_servers, &file)?;
     let launch = RocketmqLaunch {

@@ -20,6 +20,7 @@ mod console;
 mod control;
 mod damage;
 mod dead_letters;
+mod default_logins;
 mod default_passwords;
 mod default_ports;
 mod deploy;

@@ -72,6 +72,9 @@ pub struct TrustSources {
     pub(crate) has_rabbitmq: bool,
     pub(crate) has_activemq: bool,
     pub(crate) has_rocketmq: bool,
+    /// A file, variable, volume or start command is that of RabbitMQ's server. `has_rabbitmq` also counts the
+    /// variables of its applications.
+    pub(crate) is_like_rabbitmq: bool,
     /// The only users are those of the variables of an ActiveMQ image, whose clients need no login.
     pub(crate) has_only_console_users: bool,
     /// `rocketmq.allowed_brokers` is written, and no default.
@@ -177,6 +180,16 @@ impl TrustSources {
 }
 
 impl ServerConfig {
+    /// Whether the server is set up like RabbitMQ, and like no other broker.
+    pub fn stands_in_for_rabbitmq(&self) -> bool {
+        let sources = &self.trust_sources;
+        let mut tags = self.users.iter().flat_map(|user| &user.tags);
+        sources.is_like_rabbitmq
+            && !sources.has_activemq
+            && !sources.has_rocketmq
+            && !tags.any(|tag| tag == crate::activemq::CONSOLE_TAG)
+    }
+
     /// What `access.trust` means beside the other settings.
     pub fn trust(&self) -> Trust {
         let (access, sources) = (&self.access, &self.trust_sources);

@@ -44,7 +44,9 @@ impl RocketmqCaller {
             .groups
             .host_for(broker_group, &peer, &shared.settings);
         let mut identity = ClientIdentity::new(session, peer, cx.access);
-        identity.is_grpc = cx.connections.listener(session).is_grpc;
+        if cx.connections.listener(session).is_grpc {
+            identity.use_grpc(session, cx.access);
+        }
         RocketmqCaller {
             session,
             broker_group,

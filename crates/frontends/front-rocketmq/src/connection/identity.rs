@@ -54,6 +54,15 @@ impl ClientIdentity {
         }
     }
 
+    /// The connection is one of gRPC.
+    pub fn use_grpc(&mut self, session: SessionId, access: &dyn Access) {
+        self.is_grpc = true;
+        if access.grpc_needs_credentials() {
+            (self.anonymous, self.is_authenticated) = (None, false);
+            self.rights = Rights::rocketmq(None, session, self.peer.remote.ip());
+        }
+    }
+
     pub fn peer(&self) -> &Peer {
         &self.peer
     }
@@ -117,9 +126,10 @@ impl ClientIdentity {
         let credentials = command.access_key();
         let signer = match &credentials {
             None if self.anonymous.is_some() => 0,
-            None => self.number_of(access.authenticate(&self.peer, Credentials::Missing)?)?,
+            None => self.signer(Credentials::Missing, access)?,
             Some(name) => {
-                let is_signed_with = |secret: &str| match self.is_grpc {
+                let is_grpc = self.is_grpc;
+                let is_signed_with = |secret: &str| match is_grpc {
                     true => command.has_date_signed_with(secret),
                     false => command.is_signed_with(secret),
                 };
@@ -127,7 +137,7 @@ impl ClientIdentity {
                     name,
                     is_signed_with: &is_signed_with,
                 };
-                self.number_of(access.authenticate(&self.peer, credentials)?)?
+                self.signer(credentials, access)?
             }
         };
         // No request that needs a right has a larger code.
@@ -135,6 +145,14 @@ impl ClientIdentity {
         self.continue_as(RequestIdentity { signer, code });
         self.is_authenticated = true;
         Ok(())
+    }
+
+    fn signer(&mut self, credentials: Credentials<'_>, access: &dyn Access) -> Result<u16, Denied> {
+        let user = access.authenticate(&self.peer, credentials)?;
+        if user.kind == UserKind::Anonymous && self.is_grpc && access.grpc_needs_credentials() {
+            return Err(Denied::default());
+        }
+        self.number_of(user)
     }
 
     fn number_of(&mut self, user: User) -> Result<u16, Denied> {

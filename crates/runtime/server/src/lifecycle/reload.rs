@@ -14,7 +14,6 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
-use broker::id::NamespaceId;
 use broker::topology::UserOrigin;
 use config::{PasswordRule, ServerConfig};
 use logins::LoginService;
@@ -32,6 +31,8 @@ use crate::net::tls::ServerTls;
 use crate::net::tls::client::settings_of_backend;
 use crate::net::tls::files::FileVersions;
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::initial_users::UserHistory;
+use crate::setup::node_config::in_default;
 use crate::{setup::users, setup::vhosts};
 
 /// How often the files of certificates are compared.
@@ -199,17 +200,12 @@ impl Reloader {
         let mut handle = &self.handle;
         let _alone = handle.lock_rewriting();
         let topology = handle.take_topology()?;
-        let mut changes = vhosts::changes(&topology, config);
-        match users::changes(&topology, config) {
-            Ok(users) => changes.extend(users),
+        let mut results = handle.apply(in_default(vhosts::changes(&topology, config)))?;
+        let topology = handle.take_topology()?;
+        match users::changes(&topology, config, UserHistory::NONE) {
+            Ok(users) => results.extend(handle.apply(users.in_order(&topology))?),
             Err(error) => tracing::error!("users stay as they are: {error}"),
         }
-        let changes = changes
-            .into_iter()
-            .map(|change| (NamespaceId::DEFAULT, change));
-        let mut results = handle.apply(changes.collect())?;
-        let permissions = users::permissions(&handle.take_topology()?, config);
-        results.extend(handle.apply(permissions)?);
         for refusal in results.into_iter().filter_map(Result::err) {
             tracing::error!("not changed: {}", refusal.text(&WORDS));
         }

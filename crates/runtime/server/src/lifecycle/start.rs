@@ -255,9 +255,6 @@ impl Server {
         let forwarding = cluster.as_ref().map(|node| Arc::clone(&node.forwarding));
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
-            if !ports.is_empty() {
-                report::anonymous(&anonymous.networks);
-            }
             report::trust(&config.trust());
         }
         let mut connections = ConnectionTable::new(config.limits.clone(), descriptors.connections);
@@ -285,6 +282,7 @@ impl Server {
         });
         access.password_rule = PasswordRule::of(&config.access);
         access.uninvited_protocols = config.uninvited_protocols();
+        access.grpc_needs_credentials = config.grpc_needs_credentials();
         let mut entropy = Entropy::new()?;
         let draw = move || entropy.draw();
         let mut event_loop =
@@ -334,6 +332,7 @@ impl Server {
         if is_single {
             reactor.begin_first_lead()?;
             if !addresses.is_empty() {
+                report::anonymous(users::anonymous(config).networks_in(reactor.topology()));
                 report::users(reactor.topology(), &remote_logins);
             }
         }

@@ -205,6 +205,10 @@ impl AuditLog {
         })
     }
 
+    pub(crate) fn recent(&self) -> Arc<RecentChanges> {
+        Arc::clone(&self.recent)
+    }
+
     /// All further lines name this node of a cluster, and its term.
     pub(crate) fn name_node(&mut self, node: String) {
         self.member = Some(AuditedMember::new(node));

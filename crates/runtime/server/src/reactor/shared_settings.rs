@@ -18,7 +18,7 @@ impl Reactor {
         let Some(values) = cluster.settings.follow(event_loop.engine.topology())? else {
             return Ok(());
         };
-        report::anonymous(&values.anonymous().networks);
+        report::anonymous(values.anonymous().networks_in(event_loop.engine.topology()));
         report::trust(&values.named_users.trust);
         event_loop.access.set_anonymous(values.anonymous());
         event_loop.access.password_rule = values.password_rule();

@@ -12,6 +12,8 @@ use config::ServerConfig;
 use crate::error::ServerError;
 use crate::mailbox::ControlHandle;
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::default_logins::after_command;
+use crate::setup::initial_users::{UserHistory, audited_changes};
 use crate::setup::node_config::{configured_changes, in_default};
 use crate::setup::vhosts;
 
@@ -46,9 +48,11 @@ pub(crate) fn prepare(
         changes.push(TopologyChange::SetSharedSettings("".into()));
     }
     lead.apply_all(in_default(changes))?;
-    let configured = configured_changes(&lead.take_topology()?, config)?;
+    let topology = lead.take_topology()?;
+    let audited = audited_changes(handle, &topology, config)?;
+    let configured = configured_changes(&topology, config, UserHistory::Audited(&audited))?;
     lead.apply_all(configured)?;
-    let traced = load_definitions(config, &mut lead)?;
+    let traced = after_command(handle, || load_definitions(config, &mut lead))?;
     if lead.take_topology()?.user_count() == 0 && !config.logins.has_outside_backend() {
         tracing::warn!("AMQP clients cannot log in: there are no users; see `troika user add`");
     }

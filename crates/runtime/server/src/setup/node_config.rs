@@ -15,6 +15,7 @@ use crate::error::ServerError;
 use crate::lifecycle::startup_lock::check_users;
 use crate::parts::CheckDefinitions;
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::initial_users::UserHistory;
 use crate::{setup::users, setup::vhosts};
 
 /// The changes that make names and users match the configuration, and the namespaces in which they are
@@ -22,10 +23,10 @@ use crate::{setup::users, setup::vhosts};
 pub(crate) fn configured_changes(
     topology: &Topology,
     config: &ServerConfig,
+    history: UserHistory<'_>,
 ) -> Result<Vec<(NamespaceId, TopologyChange)>, ServerError> {
     let mut changes = reservations(topology, config);
-    changes.extend(in_default(users::changes(topology, config)?));
-    changes.extend(users::permissions(topology, config));
+    changes.extend(users::changes(topology, config, history)?.in_order(topology));
     let own_name = config
         .cluster_section()
         .map(|section| rabbitmq_name(&section.name()));
@@ -119,7 +120,10 @@ pub(crate) fn rehearse(
     if check_users(config, || false).is_ok() {
         return check_definitions(config, None);
     }
-    try_out(&mut topology, users::changes(stored, config)?)?;
+    try_out(
+        &mut topology,
+        users::changes(stored, config, UserHistory::NONE)?.users,
+    )?;
     check_definitions(config, Some(&mut topology))?;
     check_users(config, || admit_any(config, topology.users()))
 }
@@ -135,7 +139,8 @@ mod tests {
     fn begin(topology: &mut Topology, text: &str) {
         let path = std::path::Path::new("troika.toml");
         let config = ServerConfig::parse(path, text, [], []).unwrap();
-        for (namespace, change) in configured_changes(topology, &config).unwrap() {
+        for (namespace, change) in configured_changes(topology, &config, UserHistory::NONE).unwrap()
+        {
             let plan = topology.scope(namespace).plan(&change).unwrap();
             plan.facts.iter().for_each(|fact| topology.apply(fact));
         }

@@ -4,7 +4,11 @@
 //! default users are marked. A start updates only these, and never users that were created at run
 //! time, unless the configuration contains them. A default user that was changed counts as created
 //! at run time. But while it has its password, it ends with the first configured user.
+//!
+//! [`initial_users`] has the entries that only give first values, and [`default_logins`](super::default_logins) what
+//! ends with `guest`.
 
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,20 +21,139 @@ use config::activemq::CONSOLE_TAG;
 use config::networks::Network;
 use config::password::PasswordHashing;
 use config::trust::TrustedNetwork;
-use config::{PasswordConfig, PasswordRule, ServerConfig, UserConfig, password};
+use config::{PasswordConfig, PasswordRule, PermissionConfig, ServerConfig, UserConfig, password};
 
 use crate::auth::access::{ActivemqAnonymous, Anonymous};
 use crate::error::ServerError;
 use crate::mailbox::{LoopQuery, LoopView};
+use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::default_logins::{ADMIN, DefaultLogins, GUEST};
+use crate::setup::initial_users::{self, InitialUsers, UserHistory, is_initial};
+use crate::setup::node_config::in_default;
 
 /// Users that a new server has if the configuration has none. The password is the name, and they are
 /// restricted to loopback. The guides of RabbitMQ and ActiveMQ use them.
-pub(crate) const DEFAULT_USERS: [&str; 2] = ["guest", "admin"];
-const ADMINISTRATOR: &str = "administrator";
+pub(crate) const DEFAULT_USERS: [&str; 2] = [GUEST, ADMIN];
+pub(super) const ADMINISTRATOR: &str = "administrator";
+
+/// The changes that make the users match the configuration.
+#[derive(Default)]
+pub struct UserChanges {
+    /// These set and delete users.
+    pub users: Vec<TopologyChange>,
+    /// With the name of the user. Only a topology with their virtual hosts can turn them into changes.
+    permissions: Vec<(String, PermissionConfig)>,
+    /// These follow from the others, so an interrupted start repeats all.
+    notes: Vec<TopologyChange>,
+    warnings: Vec<String>,
+}
+
+/// The users of the definitions that RabbitMQ's settings load. The file is read at the first question.
+pub(super) struct DefinedUsers<'a> {
+    config: &'a ServerConfig,
+    names: OnceCell<HashSet<String>>,
+}
+
+impl UserChanges {
+    /// Logs the warnings, and returns all changes. The topology must have the virtual hosts of the configuration.
+    pub(crate) fn in_order(self, topology: &Topology) -> Vec<(NamespaceId, TopologyChange)> {
+        for warning in &self.warnings {
+            tracing::warn!("{warning}");
+        }
+        let listed = self.permissions.iter().map(|(user, it)| (&**user, it));
+        let permissions = missing_permissions(topology, listed);
+        [in_default(self.users), permissions, in_default(self.notes)].concat()
+    }
+
+    pub(super) fn set(&mut self, known: Option<&UserSpec>, user: UserSpec) {
+        if known != Some(&user) {
+            self.users.push(TopologyChange::SetUser(user));
+        }
+    }
+
+    pub(super) fn sets(&self, name: &str) -> bool {
+        let mut users = self.users.iter();
+        users.any(|it| matches!(it, TopologyChange::SetUser(user) if *user.name == *name))
+    }
+
+    /// Makes a user that belongs to the commands from all values of an entry.
+    pub(super) fn create(&mut self, entry: &UserConfig, hash: &str, known: Option<&UserSpec>) {
+        let origin = UserOrigin::Runtime;
+        self.set(
+            known,
+            UserSpec {
+                origin,
+                ..spec(entry, hash, known)
+            },
+        );
+        self.grant(entry);
+    }
+
+    pub(super) fn grant(&mut self, entry: &UserConfig) {
+        let listed = entry.permissions.iter().flatten();
+        let listed = listed.map(|it| (entry.name.clone(), it.clone()));
+        self.permissions.extend(listed);
+    }
+
+    pub(super) fn delete(&mut self, name: &str) {
+        self.users
+            .push(TopologyChange::DeleteUser { name: name.into() });
+    }
+
+    pub(super) fn note(&mut self, change: TopologyChange) {
+        self.notes.push(change);
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    /// Adds the initial users, and then what ends with `guest`.
+    fn complete(mut self, initial: &InitialUsers<'_>) -> Result<UserChanges, ServerError> {
+        initial.plan(&mut self)?;
+        let mut after = initial.topology.clone();
+        // The real topology reports what it refuses.
+        let Ok(_) = ApplyChanges::apply(&mut after, in_default(self.users.clone()));
+        let logins = DefaultLogins::of(initial.config);
+        self.notes.extend(logins.changes(&after, false));
+        self.warnings.extend(logins.warning(&after));
+        Ok(self)
+    }
+}
+
+impl DefinedUsers<'_> {
+    fn of(config: &ServerConfig) -> DefinedUsers<'_> {
+        let names = OnceCell::new();
+        DefinedUsers { config, names }
+    }
+
+    fn names(&self) -> &HashSet<String> {
+        self.names
+            .get_or_init(|| self.config.users_of_rabbitmq_definitions())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.names().is_empty()
+    }
+
+    pub fn contains(&self, name: &str) -> bool {
+        self.names().contains(name)
+    }
+
+    /// Whether RabbitMQ's settings have users of their own, beside which it lacks this default one.
+    fn displace(&self, name: &str) -> bool {
+        let config = self.config;
+        (name == ADMIN && config.stands_in_for_rabbitmq() && config.logins.has_outside_backend())
+            || (!self.is_empty() && !self.contains(name))
+    }
+}
 
 /// The default users that must exist. They are created at the first start, and when the last user of
 /// the configuration is removed from it. Those that an operator deleted or changed are left alone.
-fn default_users(topology: &Topology) -> Result<Vec<UserConfig>, ServerError> {
+fn default_users(
+    topology: &Topology,
+    defined: &DefinedUsers<'_>,
+) -> Result<Vec<UserConfig>, ServerError> {
     let is_configured = |user: &UserSpec| user.origin == UserOrigin::Configuration;
     let is_default = |user: &UserSpec| {
         is_configured(user) && user.loopback_only && DEFAULT_USERS.contains(&&*user.name)
@@ -43,7 +166,8 @@ fn default_users(topology: &Topology) -> Result<Vec<UserConfig>, ServerError> {
     let exists = |name: &&str| topology.user(name).is_some_and(|user| is_default(user));
     let wanted = DEFAULT_USERS.into_iter();
     wanted
-        .filter(|name| is_new || exists(name))
+        .filter(|name| exists(name) || (is_new && defined.is_empty()))
+        .filter(|name| !defined.displace(name))
         .map(|name| default_user(topology, name))
         .collect()
 }
@@ -83,8 +207,8 @@ pub fn secret_after_change(known: &UserSpec, password_hash: &str) -> Option<Sign
     (!is_outdated).then(|| secret.clone())
 }
 
-/// Which OpenWire and RocketMQ clients need no credentials. Users that are created at run time do
-/// not change this.
+/// Which OpenWire and RocketMQ clients need no credentials, unless the server is
+/// [secured](super::default_logins::is_secured).
 pub fn anonymous(config: &ServerConfig) -> Anonymous {
     let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
     let has_default_users = config.users.iter().all(is_of_console);
@@ -137,39 +261,81 @@ pub(crate) fn unprotected(config: &ServerConfig, at: IpAddr) -> ServerError {
     ServerError::UnprotectedListener { at, remedy }
 }
 
-/// The changes that make the users match the configuration.
+/// Computes slow hashes, and may read the definitions.
 pub fn changes(
     topology: &Topology,
     config: &ServerConfig,
-) -> Result<Vec<TopologyChange>, ServerError> {
+    history: UserHistory<'_>,
+) -> Result<UserChanges, ServerError> {
+    let defined = &DefinedUsers::of(config);
     let has_default_users = config.users.is_empty() && config.access.default_users;
     let wanted = match has_default_users {
-        true => default_users(topology)?,
+        true => default_users(topology, defined)?,
         false => config.users.clone(),
     };
     let names: HashSet<&str> = wanted.iter().map(|user| &*user.name).collect();
     let is_replaced = |user: &UserSpec| {
-        user.origin == UserOrigin::Configuration || (!has_default_users && is_built_in(user))
+        user.origin == UserOrigin::Configuration
+            || (is_built_in(user) && (!has_default_users || defined.displace(&user.name)))
     };
-    let mut changes: Vec<TopologyChange> = topology
-        .users()
-        .filter(|user| is_replaced(user) && !names.contains(&*user.name))
-        .map(|user| TopologyChange::DeleteUser {
-            name: Arc::clone(&user.name),
-        })
-        .collect();
-    for user in &wanted {
-        let known = topology.user(&user.name).map(|known| &**known);
-        let spec = spec(user, known, config.access.password_hashing)?;
-        if known != Some(&spec) {
-            changes.push(TopologyChange::SetUser(spec));
+    let mut changes = UserChanges::default();
+    for user in topology.users() {
+        if !names.contains(&*user.name) && is_replaced(user) {
+            changes.delete(&user.name);
         }
     }
-    Ok(changes)
+    for user in wanted.iter().filter(|user| !is_initial(topology, user)) {
+        let known = topology.user(&user.name).map(|known| &**known);
+        let known_hash = known.map(|known| &*known.password_hash);
+        let hash = password_hash(user, known_hash, config.access.password_hashing)?;
+        changes.set(known, spec(user, &hash, known));
+        changes.grant(user);
+    }
+    changes.complete(&InitialUsers {
+        topology,
+        config,
+        history,
+        defined,
+    })
 }
 
-/// The permissions that the configuration lists and the topology lacks. Their virtual hosts must exist. Others that
-/// the users have got at run time stay.
+/// Whether [`amendments`] has anything to do. Computes no slow hash.
+pub(crate) fn need_amendments(topology: &Topology, config: &ServerConfig) -> bool {
+    initial_users::lack_record(topology, config)
+        || !DefaultLogins::of(config)
+            .changes(topology, false)
+            .is_empty()
+        || !displaced(topology, &DefinedUsers::of(config)).is_empty()
+}
+
+/// For a cluster that has this configuration in effect: what an earlier release has left undone when it applied it, or
+/// what other definitions require. Unlike [`changes`], it resets no user.
+pub(crate) fn amendments(
+    topology: &Topology,
+    config: &ServerConfig,
+) -> Result<UserChanges, ServerError> {
+    let (defined, history) = (&DefinedUsers::of(config), UserHistory::SameSettings);
+    let mut changes = UserChanges::default();
+    for name in displaced(topology, defined) {
+        changes.delete(name);
+    }
+    changes.complete(&InitialUsers {
+        topology,
+        config,
+        history,
+        defined,
+    })
+}
+
+fn displaced(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'static str> {
+    let exists = |name: &str| topology.user(name).is_some_and(|user| is_built_in(user));
+    let names = DEFAULT_USERS.into_iter();
+    names
+        .filter(|name| exists(name) && defined.displace(name))
+        .collect()
+}
+
+/// The permissions that the configuration lists and the topology lacks. Their virtual hosts must exist.
 pub fn permissions(
     topology: &Topology,
     config: &ServerConfig,
@@ -178,6 +344,14 @@ pub fn permissions(
         let permissions = user.permissions.iter().flatten();
         permissions.map(|permission| (&*user.name, permission))
     });
+    missing_permissions(topology, listed)
+}
+
+/// Other permissions that the users have got at run time stay.
+fn missing_permissions<'a>(
+    topology: &Topology,
+    listed: impl Iterator<Item = (&'a str, &'a PermissionConfig)>,
+) -> Vec<(NamespaceId, TopologyChange)> {
     let missing = listed.filter_map(|(user, listed)| {
         let namespace = topology.namespace(&listed.vhost)?.id;
         let spec = PermissionSpec {
@@ -222,15 +396,13 @@ fn default_user(topology: &Topology, name: &str) -> Result<UserConfig, ServerErr
     })
 }
 
-/// Converts a user for the topology. If the password is unchanged, its hash is kept, unless it has
-/// another algorithm. Limits are set at run time only.
-fn spec(
+/// Keeps `known_hash` if the password is unchanged, unless it has another algorithm.
+pub(super) fn password_hash(
     user: &UserConfig,
-    known: Option<&UserSpec>,
+    known_hash: Option<&str>,
     hashing: PasswordHashing,
-) -> Result<UserSpec, ServerError> {
-    let known_hash = known.map(|known| &*known.password_hash);
-    let password_hash = match &user.password {
+) -> Result<String, ServerError> {
+    Ok(match &user.password {
         None => String::new(),
         Some(PasswordConfig::Hash(hash)) => hash.clone(),
         Some(PasswordConfig::Clear(password)) => {
@@ -249,17 +421,29 @@ fn spec(
                 None => hashing.hash(password)?,
             }
         }
-    };
+    })
+}
+
+pub(super) fn signing_secret(user: &UserConfig) -> Option<SigningSecret> {
     let secret = user.secret_key.as_ref();
-    Ok(UserSpec {
-        signing_secret: secret.map(|secret| SigningSecret::new(&secret.0)),
-        tags: user.tags.iter().map(|tag| tag.as_str().into()).collect(),
+    secret.map(|secret| SigningSecret::new(&secret.0))
+}
+
+pub(super) fn tags(user: &UserConfig) -> Vec<Arc<str>> {
+    user.tags.iter().map(|tag| tag.as_str().into()).collect()
+}
+
+/// Converts a user for the topology. Limits are set at run time only.
+fn spec(user: &UserConfig, password_hash: &str, known: Option<&UserSpec>) -> UserSpec {
+    UserSpec {
+        signing_secret: signing_secret(user),
+        tags: tags(user),
         loopback_only: user.loopback_only,
         needs_permissions: user.permissions.is_some(),
         connections_max: known.and_then(|known| known.connections_max),
         channels_max: known.and_then(|known| known.channels_max),
-        ..UserSpec::configured(&user.name, &password_hash)
-    })
+        ..UserSpec::configured(&user.name, password_hash)
+    }
 }
 
 #[cfg(test)]
@@ -280,7 +464,7 @@ mod tests {
             users: configured.to_vec(),
             ..ServerConfig::default()
         };
-        for change in changes(topology, &config).unwrap() {
+        for change in changes(topology, &config, UserHistory::NONE).unwrap().users {
             let fact = match change {
                 TopologyChange::SetUser(spec) => {
                     told.push(format!("+{}", spec.name));
@@ -304,7 +488,9 @@ mod tests {
         assert!(admit_others(&config) && anonymous(&config).networks.is_empty());
         let mut topology = empty();
         start(&mut topology, &[]);
-        let changes = changes(&topology, &config).unwrap();
+        let changes = changes(&topology, &config, UserHistory::NONE)
+            .unwrap()
+            .users;
         let is_deletion = |change| matches!(change, &TopologyChange::DeleteUser { .. });
         assert_eq!(Vec::from_iter(changes.iter().map(is_deletion)), [true; 2]);
     }

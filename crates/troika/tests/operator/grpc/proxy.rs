@@ -2,15 +2,17 @@
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Command;
 
 use ::grpc::proto::code;
 use ::server::net::grpc_clients::GRPC_UPGRADE;
 
 use super::client::GrpcCaller;
-use super::order;
+use super::{order, route_of};
 use crate::control::done;
 use crate::http::start_at;
+use crate::mq_scripts::{ScriptHome, send};
 use crate::relay::client::encrypted;
 use crate::relay::nodes::RelayingNodes;
 use crate::server::{OperatorServer, free_address, refusal};
@@ -103,4 +105,44 @@ fn the_brokers_port_of_any_node_is_upgraded_with_or_without_tls() {
             );
         }
     });
+}
+
+#[test]
+fn a_broker_with_a_proxy_reads_the_files_of_its_installation() {
+    let home = ScriptHome::new();
+    let (root, grpc, remoting) = (home.0.path(), free_address(), free_address());
+    for folder in ["bin", "conf"] {
+        std::fs::create_dir(root.join(folder)).unwrap();
+    }
+    std::fs::rename(root.join("mqbroker"), root.join("bin/mqbroker")).unwrap();
+    home.write(
+        "conf/broker.conf",
+        &format!("brokerName=west\nlistenPort={}", remoting.port()),
+    );
+    for (line, variable, is_checked, expected) in [
+        ("bin/mqbroker", Path::new(""), false, code::OK),
+        ("troika mqbroker", root, true, code::UNAUTHORIZED),
+    ] {
+        let file = format!(
+            r#"{{"grpcServerPort": {}, "authenticationEnabled": {is_checked}}}"#,
+            grpc.port()
+        );
+        home.write("conf/rmq-proxy.json", &file);
+        let mut command = home.command(&format!("{line} --enable-proxy --remoting-vip-port 0"));
+        command.env("ROCKETMQ_HOME", variable);
+        let (mut broker, boot) = home.start(command, "log");
+        assert!(boot.starts_with("The broker[west, "), "{boot}");
+        assert_eq!(send(remoting), Some(0), "the file is about gRPC alone");
+        let mut caller = GrpcCaller::new(dial(grpc));
+        assert_eq!(caller.code("QueryRoute", &route_of("T")), expected);
+        let signature =
+            "MQv2-HMAC-SHA1 Credential=nobody, SignedHeaders=x-mq-date-time, Signature=00";
+        let mut caller = GrpcCaller::new(dial(grpc));
+        caller.headers.push(("authorization", signature.into()));
+        caller
+            .headers
+            .push(("x-mq-date-time", "20260101T000000Z".into()));
+        assert_eq!(caller.code("QueryRoute", &route_of("T")), expected);
+        broker.process.end();
+    }
 }

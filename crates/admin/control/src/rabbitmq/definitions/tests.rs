@@ -18,7 +18,10 @@ pub(super) fn started() -> Topology {
     let node = node_config();
     let mut topology = Topology::new(&node.addresses, node.implicit_binding, node.limits);
     let vhosts = vhosts::changes(&topology, &Default::default());
-    let users = users::changes(&topology, &config::ServerConfig::default()).unwrap();
+    let history = server::setup::initial_users::UserHistory::NONE;
+    let users = users::changes(&topology, &Default::default(), history)
+        .unwrap()
+        .users;
     let changes = vhosts.into_iter().chain(users);
     let changes = changes
         .map(|change| (NamespaceId::DEFAULT, change))

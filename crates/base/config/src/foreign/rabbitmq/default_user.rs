@@ -18,7 +18,8 @@ const ADMINISTRATOR: &str = "administrator";
 const RIGHTS: [&str; 3] = ["configure", "write", "read"];
 const EVERYTHING: &str = ".*";
 
-/// With one of these keys RabbitMQ creates no default user. With `management.load_definitions` it does.
+/// These keys end the default logins, whatever their file has. RabbitMQ also creates no default user with
+/// `management.load_definitions`, but did until 3.8. So there the server decides, by whether the file has users.
 pub(super) const REPLACING_KEYS: [&str; 2] = ["load_definitions", "definitions.local.path"];
 
 pub(super) struct ConfUser {
@@ -119,8 +120,9 @@ pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> Co
         false if is_restricted => restricted("set default_pass or RABBITMQ_DEFAULT_PASS"),
         true | false => KeyOutcome::Taken(USER_ENTRY.into()),
     };
-    let fields: [(&str, Value); 4] = [
+    let fields: [(&str, Value); 5] = [
         ("name", name.into()),
+        ("initial", true.into()),
         ("password", password.into()),
         ("tags", tags.into()),
         ("loopback_only", is_restricted.into()),

@@ -23,6 +23,8 @@ pub struct RocketmqLaunch {
     pub name_servers: Vec<String>,
     /// The option `--enable-proxy`. With a name server, this is `mqproxy`: it has no broker either.
     pub has_proxy: bool,
+    /// The proxy's file asks gRPC clients for credentials, whatever the broker's file says.
+    pub proxy_needs_credentials: bool,
     /// Has a data directory for each part and port.
     pub state_folder: PathBuf,
 }
@@ -31,6 +33,23 @@ pub struct RocketmqLaunch {
 pub fn state_folder() -> PathBuf {
     let home = std::env::var_os("HOME").unwrap_or_default();
     Path::new(&home).join(".local/state/troika")
+}
+
+/// A file that RocketMQ's proxy reads without an option, if it exists. It is in the folder `conf` of the installation:
+/// `RMQ_PROXY_HOME`, `ROCKETMQ_HOME`, or else the folder above the script.
+pub fn installed_file(name: &str) -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty());
+    let above_script = || {
+        let script = PathBuf::from(std::env::args_os().next()?);
+        let is_script = script.file_name()?.as_encoded_bytes().starts_with(b"mq");
+        let folder = script
+            .parent()
+            .filter(|it| is_script && *it != Path::new(""))?;
+        Some(folder.join(".."))
+    };
+    let home = variable("RMQ_PROXY_HOME").or_else(|| variable("ROCKETMQ_HOME"));
+    let home = home.map(PathBuf::from).or_else(above_script)?;
+    Some(home.join("conf").join(name)).filter(|file| file.exists())
 }
 
 /// Splits RocketMQ's list of name servers.

@@ -1,6 +1,6 @@
 //! `rmq-proxy.json`, the file of RocketMQ's proxy.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
 
@@ -27,6 +27,10 @@ pub struct ProxyFile {
     pub name_servers: Vec<String>,
     /// `proxyMode` is `local`: the process is a broker, too.
     pub is_local: bool,
+    /// The broker's file, for the local mode.
+    pub broker_file: Option<PathBuf>,
+    /// The key that asks clients for credentials.
+    pub access_key: Option<String>,
     pub keys: Vec<TranslatedKey>,
 }
 
@@ -59,6 +63,17 @@ impl ProxyFile {
         Ok(file)
     }
 
+    /// For a proxy apart from its broker, which reads no request.
+    pub fn check_separate(&self, path: &Path) -> Result<(), ConfigError> {
+        let mut found = TranslatedSettings::default();
+        if let Some(key) = &self.access_key {
+            let why =
+                "the broker checks all credentials; set this key in its file, and remove it here";
+            found.note(&path.display().to_string(), key, Refused(why.into()));
+        }
+        found.check()
+    }
+
     fn take(&mut self, key: &str, text: &str) -> Result<KeyOutcome, String> {
         let port = || {
             text.parse()
@@ -81,8 +96,13 @@ impl ProxyFile {
                 self.is_local = text.eq_ignore_ascii_case("local");
                 "the mode"
             }
+            "brokerConfigPath" => {
+                self.broker_file = Some(text.into()).filter(|_| !text.is_empty());
+                "the broker's file, if the broker runs in this process"
+            }
             _ if ACCESS_KEYS.contains(&key) && text != "false" => {
-                return Err("the broker checks all credentials; set this key in its file, and remove it here".into());
+                self.access_key = Some(key.into());
+                "a demand for the credentials of gRPC clients"
             }
             "tlsTestModeEnable" if text != "true" => {
                 return Err("the broker's certificate is used; set its tls.certificate, and remove this key".into());
@@ -99,7 +119,8 @@ fn ports_are_taken_and_no_safeguard_is_dropped() {
     let read = |text: &str| {
         let path = dir.path().join("rmq-proxy.json");
         std::fs::write(&path, text).unwrap();
-        ProxyFile::read(&path).map_err(|error| error.to_string())
+        let file = ProxyFile::read(&path).and_then(|it| it.check_separate(&path).map(|()| it));
+        file.map_err(|error| error.to_string())
     };
     let file =
         read(r#"{"grpcServerPort": 9081, "namesrvAddr": "a:1;b:2", "enableACL": false}"#).unwrap();

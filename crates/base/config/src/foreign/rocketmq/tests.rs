@@ -36,6 +36,7 @@ fn launch(part: RocketmqPart, conf: &str, flags: &[(&'static str, i64)]) -> Serv
         file: Some(file),
         name_servers: vec!["variable:9876".into()],
         has_proxy: false,
+        proxy_needs_credentials: false,
         state_folder: "state".into(),
     };
     let flags = flags.iter().map(|(key, port)| ConfigOverride {

@@ -434,6 +434,7 @@ impl BrokerConfTranslator<'_> {
             ("name", Value::from(text("username")?)),
             ("secret_key", Value::from(text("password")?)),
             ("tags", Value::from(vec!["administrator"])),
+            ("initial", Value::from(true)),
         ];
         let entry = entry.map(|(key, value)| (key.to_owned(), value));
         self.found.users.push(Table::from_iter(entry));

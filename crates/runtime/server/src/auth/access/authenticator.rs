@@ -7,7 +7,7 @@ use broker::topology::{Topology, UserOrigin, UserSpec};
 use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::logins::{BackendKind, ChainStep};
 use config::password;
-use config::trust::with_remedy;
+use config::trust::{Trust, with_remedy};
 use gateway::access::{
     ANONYMOUS, Access, Credentials, Denied, Login, RightsAsker, RightsDecision, RightsQuestion,
     TOKEN_BYTES_MAX, User,
@@ -22,6 +22,7 @@ use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, no
 use crate::auth::password_checker::PasswordAttempt;
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::reactor::frontend_panics::CAUSED_A_PANIC;
+use crate::setup::default_logins::is_secured;
 
 pub(super) const ACTIVEMQ_ONLY: &str = "the user has the tag activemq-only";
 pub(super) const NO_STORED_USERS: &str =
@@ -42,13 +43,19 @@ impl Authenticator<'_> {
     /// Whether a peer needs no credentials.
     fn admits_anonymous(&self, peer: &Peer) -> bool {
         let (protocol, address) = (peer.protocol.spec(), peer.remote.ip());
-        let mut networks = self.rules.anonymous.networks.iter();
+        let mut networks = self.rules.anonymous.networks_in(self.topology).iter();
         // A foreign web page has this address, which even `0.0.0.0/0` must not admit.
         let is_foreign_page = protocol.has_browser_clients && address.is_unspecified();
         protocol.has_anonymous_clients
             && !is_foreign_page
             && (networks.any(|network| network.contains(address))
-                || (self.rules.remote).with_trust(|it| it.admits_anonymous && it.contains(address)))
+                || (self.rules.remote)
+                    .with_trust(|it| self.is_waived_by(it) && it.contains(address)))
+    }
+
+    /// Whether trusted clients need no credentials.
+    fn is_waived_by(&self, trust: &Trust) -> bool {
+        trust.admits_anonymous && !is_secured(self.topology)
     }
 
     /// The remedy, if trust in its address would let this peer in without a user.
@@ -58,7 +65,7 @@ impl Authenticator<'_> {
             && self.ignores(credentials);
         self.rules.remote.with_trust(|trust| {
             let remedy = trust.remedy_for(peer.remote.ip());
-            remedy.filter(|_| could_enter && trust.admits_anonymous)
+            remedy.filter(|_| could_enter && self.is_waived_by(trust))
         })
     }
 
@@ -393,11 +400,19 @@ impl Access for Authenticator<'_> {
         self.admits_unproven(peer, Credentials::Missing)
     }
 
+    fn grpc_needs_credentials(&self) -> bool {
+        self.rules.grpc_needs_credentials
+    }
+
     fn admit_broker(&self, peer: &Peer) -> Result<(), Denied> {
         let address = peer.remote.ip();
         self.rules
             .remote
             .with_trust(|trust| match trust.admits_brokers {
+                // They were admitted because clients needed no credentials.
+                true if trust.admits_anonymous && is_secured(self.topology) => {
+                    Err(Denied::default())
+                }
                 true if trust.is_near(address) => Ok(()),
                 true => Err(Denied {
                     remedy: trust.remedy_for(address).map(Box::from),

@@ -34,6 +34,7 @@ use crate::logs::throttle::SourceThrottle;
 use crate::net::connection_table::ConnectionTable;
 use crate::reactor::ServerEventLoop;
 use crate::reactor::frontend_panics::FrontendPanics;
+use crate::setup::default_logins::is_secured;
 use authenticator::Authenticator;
 
 pub use outside::{DeviceNames, OutsideBackends};
@@ -61,6 +62,18 @@ pub struct ActivemqAnonymous {
     pub is_admitted: bool,
     /// For `activemq.authorization`. Default: `anonymous`.
     pub group: Option<String>,
+}
+
+impl Anonymous {
+    /// The networks that are in effect. A secured server has none by default.
+    pub fn networks_in(&self, topology: &Topology) -> &[Network] {
+        let is_default = self.networks.iter().all(Network::is_loopback);
+        if is_default && is_secured(topology) {
+            &[]
+        } else {
+            &self.networks
+        }
+    }
 }
 
 impl ActivemqAnonymous {
@@ -92,6 +105,8 @@ pub struct AccessRules {
     pub password_rule: PasswordRule,
     /// The names of the protocols to which ActiveMQ's anonymous access does not extend.
     pub uninvited_protocols: Vec<&'static str>,
+    /// See [`Access::grpc_needs_credentials`].
+    pub grpc_needs_credentials: bool,
 }
 
 impl AccessRules {
@@ -117,6 +132,7 @@ impl AccessRules {
             foreign_pages: HashSet::new(),
             password_rule: PasswordRule::default(),
             uninvited_protocols: Vec::new(),
+            grpc_needs_credentials: false,
         }
     }
 

@@ -10,7 +10,7 @@ use gateway::resume::SOFT_STATE_PREFIX;
 use serde_json::{Map, Value, json};
 
 use super::AuditedAction;
-use crate::setup::earlier_data;
+use crate::setup::NOTES;
 use crate::setup::stored_policy::StoredPolicy;
 
 pub const DELETE_ADDRESS: &str = ChangeKind::DeleteAddress.name();
@@ -79,7 +79,7 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         }
         TopologyChange::DeletePolicy { name, .. } => named("delete policy", name),
         TopologyChange::SetParameter { name, .. } | TopologyChange::DeleteParameter { name }
-            if name.starts_with(SOFT_STATE_PREFIX) || **name == *earlier_data::MARK =>
+            if name.starts_with(SOFT_STATE_PREFIX) || NOTES.contains(&&**name) =>
         {
             return None;
         }

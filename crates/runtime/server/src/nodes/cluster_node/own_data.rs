@@ -14,11 +14,11 @@ use crate::parts::ReadDefinitions;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::node_config::{cluster_name, try_out};
 use crate::setup::users::{is_built_in, permissions};
-use crate::setup::{earlier_data, vhosts};
+use crate::setup::{NOTES, vhosts};
 
 /// Whether the server itself sets this parameter.
 fn is_own_note(name: &str) -> bool {
-    [FIRST_NODE, earlier_data::MARK].contains(&name) || name.starts_with(SOFT_STATE_PREFIX)
+    name == FIRST_NODE || NOTES.contains(&name) || name.starts_with(SOFT_STATE_PREFIX)
 }
 
 /// Whether the node has data that it may not give up.
@@ -155,8 +155,11 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
 }
 
 fn is_configured_user(user: &UserSpec, config: &ServerConfig) -> bool {
-    let is_listed = config.users.iter().any(|listed| *listed.name == *user.name);
-    user.origin == UserOrigin::Configuration && (is_listed || is_built_in(user))
+    let entry = config.users.iter().find(|entry| *entry.name == *user.name);
+    match user.origin {
+        UserOrigin::Configuration => entry.is_some() || is_built_in(user),
+        UserOrigin::Runtime => entry.is_some_and(|entry| entry.initial),
+    }
 }
 
 #[cfg(test)]
@@ -168,6 +171,7 @@ mod tests {
 
     use super::*;
     use crate::parts::DefinitionsFile;
+    use crate::setup::initial_users::UserHistory;
     use crate::setup::node_config::configured_changes;
 
     #[test]
@@ -186,7 +190,7 @@ mod tests {
         };
         let config = ServerConfig::default();
         let mut stored = Node::new(engine::node_config()).topology().clone();
-        let changes = configured_changes(&stored, &config).unwrap();
+        let changes = configured_changes(&stored, &config, UserHistory::NONE).unwrap();
         let Ok(_) = ApplyChanges::apply(&mut stored, changes);
         definitions(&config, Some(&mut stored)).unwrap();
         assert!(has_objects(&stored, &config) && is_all_defined(&stored, &config, definitions));
@@ -216,7 +220,7 @@ mod tests {
         let in_default = |change| (NamespaceId::DEFAULT, change);
         let vhosts = vhosts::changes(&configured, &config).into_iter();
         let Ok(_) = ApplyChanges::apply(&mut configured, vhosts.map(in_default).collect());
-        let changes = configured_changes(&configured, &config).unwrap();
+        let changes = configured_changes(&configured, &config, UserHistory::NONE).unwrap();
         let Ok(_) = ApplyChanges::apply(&mut configured, changes);
         assert!(configured.user("guest").is_some() && !has_objects(&configured, &config));
         assert!(has_objects(&configured, &ServerConfig::default()));

@@ -14,6 +14,8 @@ use crate::logs::audit::{AuditedAction, ChangeOrigin};
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 use crate::parts::{ReadDefinitions, ServerParts};
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::default_logins::after_command;
+use crate::setup::initial_users::{UserHistory, audited_changes};
 use crate::setup::lead_setup::{LeadChanges, LoadDefinitions, PreparedLead};
 use crate::setup::node_config::{
     cluster_name, first_node, in_default, reservations, reserved_topics, try_out,
@@ -92,7 +94,25 @@ impl OwnFile {
         logged(completed, "the file of this node is not applied")?;
         let restored = self.restore_listeners(&mut LeadChanges(handle));
         logged(restored, "the virtual host of a listener is missing")?;
+        let amended = self.amend_users(handle);
+        logged(amended, "the users of an earlier release are not amended")?;
         Ok(prepared)
+    }
+
+    /// An upgrade changes no file, so nothing else would apply the present rules for default users. Only the file that is
+    /// in effect may do that.
+    fn amend_users(&self, handle: &ControlHandle) -> Result<(), ServerError> {
+        let mut lead = LeadChanges(handle);
+        let topology = lead.take_topology()?;
+        let is_in_effect = |record: SettingsRecord| record.differing(&self.hashes()).is_empty();
+        if users::need_amendments(&topology, &self.config)
+            && SettingsRecord::of(&topology)?.is_some_and(is_in_effect)
+        {
+            let _alone = handle.lock_rewriting();
+            let topology = lead.take_topology()?;
+            lead.apply_all(users::amendments(&topology, &self.config)?.in_order(&topology))?;
+        }
+        Ok(())
     }
 
     fn found_or_complete(
@@ -199,7 +219,8 @@ impl OwnFile {
                 FilePart::Definitions => {
                     self.check_definitions(hash)?;
                     log(&mut lead, &record)?;
-                    prepared.traced = (self.definitions.load)(&self.config, &mut lead)?;
+                    let load = || (self.definitions.load)(&self.config, &mut lead);
+                    prepared.traced = after_command(handle, load)?;
                 }
             }
             record.applied[part].is_complete = true;
@@ -211,6 +232,7 @@ impl OwnFile {
             );
         }
         if !parts.is_empty() {
+            self.amend_users(handle)?;
             self.report_users(&lead.take_topology()?);
         }
         Ok(prepared)
@@ -244,14 +266,17 @@ impl OwnFile {
             allowed.transpose().map_err(ServerError::NeedsUpgrade)?;
         }
         let vhosts = vhosts::changes(&topology, &self.config);
-        let users = users::changes(&topology, &self.config)?;
-        try_out(&mut topology, [vhosts.clone(), users.clone()].concat())?;
+        let audited = audited_changes(handle, &topology, &self.config)?;
+        let users = users::changes(&topology, &self.config, UserHistory::Audited(&audited))?;
+        try_out(
+            &mut topology,
+            [vhosts.clone(), users.users.clone()].concat(),
+        )?;
         log(&mut lead, begun)?;
         lead.apply_all(in_default(vhosts))?;
         let mut changes = reservations(&lead.take_topology()?, &self.config);
-        changes.extend(in_default(users));
         let topology = lead.take_topology()?;
-        changes.extend(users::permissions(&topology, &self.config));
+        changes.extend(users.in_order(&topology));
         changes.extend(in_default(Vec::from_iter(cluster_name(
             &topology,
             &self.config,
