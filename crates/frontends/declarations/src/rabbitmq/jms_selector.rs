@@ -4,7 +4,8 @@
 //!
 //! Differences to RabbitMQ's evaluation: values of different types are never equal and have no
 //! order, as JMS demands; Erlang orders them by type. Patterns that are regular expressions
-//! (`regex`), which the client never sends, are refused.
+//! (`regex`), which the client never sends, are refused. So is each term without a meaning, which RabbitMQ accepts
+//! and never matches.
 
 use std::sync::Arc;
 
@@ -43,9 +44,9 @@ pub(super) fn predicate(
         limit.into_iter().fold(error, AmqpError::at)
     })?;
     let mut copies = OperandCopies::default();
-    let predicate = condition(&term, &mut copies).map_err(|reason| {
+    let predicate = condition(&term, &mut copies).map_err(|text| {
         let limit = copies.has_refused().then_some(Limit::SELECTOR);
-        let error = refuse(format!("invalid JMS selector pattern: {reason}"));
+        let error = refuse(text);
         limit.into_iter().fold(error, AmqpError::at)
     })?;
     let checked = predicate.check(FilterLimits::STORED);
@@ -53,19 +54,40 @@ pub(super) fn predicate(
     Ok(Arc::new(predicate))
 }
 
-/// A term as a condition. A term without a meaning matches no message.
+/// The error for a term that is not `expected`.
+fn meaningless(term: &ErlangTerm, expected: &str) -> String {
+    let found = match term {
+        ErlangTerm::Atom(name) => format!("the atom '{name}'"),
+        ErlangTerm::Integer(_) | ErlangTerm::Float(_) => "a number".into(),
+        ErlangTerm::Binary(_) => "a text".into(),
+        ErlangTerm::List(_) => "a list".into(),
+        ErlangTerm::Tuple(parts) => match parts.as_slice() {
+            [ErlangTerm::Atom(operator), ..] => format!("'{operator}' with these operands"),
+            _ => "a tuple without an operator".into(),
+        },
+    };
+    format!("invalid JMS selector: {found} is no {expected}")
+}
+
+/// The error with RabbitMQ's text for a pattern.
+fn invalid_pattern(reason: impl std::fmt::Display) -> String {
+    format!("invalid JMS selector pattern: {reason}")
+}
+
+/// A term as a condition.
 ///
 /// [`operand`] passes whole terms on to this function, so this one passes on only their parts.
 fn condition(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Predicate, String> {
+    let wrong = || meaningless(term, "condition");
     let ErlangTerm::Tuple(parts) = term else {
-        return Ok(match term {
-            ErlangTerm::Atom("true") => Predicate::Constant(Some(true)),
-            ErlangTerm::Atom("false") => Predicate::Constant(Some(false)),
-            _ => Predicate::Constant(None),
-        });
+        return match term {
+            ErlangTerm::Atom("true") => Ok(Predicate::Constant(Some(true))),
+            ErlangTerm::Atom("false") => Ok(Predicate::Constant(Some(false))),
+            _ => Err(wrong()),
+        };
     };
     let [ErlangTerm::Atom(operator), operands @ ..] = parts.as_slice() else {
-        return Ok(Predicate::Constant(None));
+        return Err(wrong());
     };
     Ok(match (*operator, operands) {
         ("ident", [ErlangTerm::Binary(name)]) => Predicate::Holds(property(name)),
@@ -78,15 +100,18 @@ fn condition(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Predicate,
         ("not_like", [text, pattern, escape]) => like(text, pattern, escape, copies)?.negated(),
         ("in", [value, ErlangTerm::List(members)]) => one_of(value, members, copies)?,
         ("not_in", [value, ErlangTerm::List(members)]) => one_of(value, members, copies)?.negated(),
-        ("between", [value, range]) => between(value, range, copies)?,
-        ("not_between", [value, range]) => between(value, range, copies)?.negated(),
-        (_, [left, right]) => match comparison(operator) {
-            Some(comparison) => {
-                compare(operand(left, copies)?, comparison, operand(right, copies)?)
-            }
-            None => Predicate::Constant(None),
-        },
-        (_, _) => Predicate::Constant(None),
+        ("between", [value, range @ ..]) => {
+            between(value, bounds(range).ok_or_else(wrong)?, copies)?
+        }
+        ("not_between", [value, range @ ..]) => {
+            between(value, bounds(range).ok_or_else(wrong)?, copies)?.negated()
+        }
+        (_, [left, right]) => {
+            let comparison = comparison(operator).ok_or_else(wrong)?;
+            let (left, right) = (operand(left, copies)?, operand(right, copies)?);
+            compare(left, comparison, right, copies)?
+        }
+        (_, _) => return Err(wrong()),
     })
 }
 
@@ -104,24 +129,38 @@ fn comparison(operator: &str) -> Option<Comparison> {
 
 /// Compares two operands; unknown if one of them is. A test for equality is unknown only if its left
 /// operand is, so a right operand that may be unknown is checked first.
-fn compare(left: Operand, comparison: Comparison, right: Operand) -> Predicate {
+fn compare(
+    left: Operand,
+    comparison: Comparison,
+    right: Operand,
+    copies: &mut OperandCopies,
+) -> Result<Predicate, String> {
     let is_equality = matches!(comparison, Comparison::Equal | Comparison::NotEqual);
-    match (&left, &right) {
-        (Operand::Literal(_), Operand::Property(_)) if is_equality => {
-            Predicate::compare(right, comparison, left)
-        }
-        (_, Operand::Property(_)) if is_equality => {
-            let is_unknown = Predicate::IsUnknown(right.clone());
-            let unknown = is_unknown.clone().and(Predicate::Constant(None));
-            let compared = Predicate::compare(left, comparison, right);
-            unknown.or(is_unknown.negated().and(compared))
-        }
-        (_, _) => Predicate::compare(left, comparison, right),
+    if !is_equality || matches!(right, Operand::Literal(_)) {
+        return Ok(Predicate::compare(left, comparison, right));
     }
+    if let (Operand::Literal(_), Operand::Property(_)) = (&left, &right) {
+        return Ok(Predicate::compare(right, comparison, left));
+    }
+    let compared = Predicate::compare(left, comparison, copy(&right, copies)?);
+    unknown_with(right, compared, copies)
+}
+
+/// A condition that is unknown if the operand is, and otherwise `known`.
+fn unknown_with(
+    operand: Operand,
+    known: Predicate,
+    copies: &mut OperandCopies,
+) -> Result<Predicate, String> {
+    if matches!(operand, Operand::Literal(_)) {
+        return Ok(known);
+    }
+    let unknown = Predicate::IsUnknown(copy(&operand, copies)?).and(Predicate::Constant(None));
+    Ok(unknown.or(Predicate::IsUnknown(operand).negated().and(known)))
 }
 
 fn copy(operand: &Operand, copies: &mut OperandCopies) -> Result<Operand, String> {
-    copies.copy(operand).map_err(|refusal| refusal.to_string())
+    copies.copy(operand).map_err(invalid_pattern)
 }
 
 fn one_of(
@@ -132,34 +171,43 @@ fn one_of(
     let value = operand(value, copies)?;
     let equals = |member| {
         let (value, member) = (copy(&value, copies)?, operand(member, copies)?);
-        Ok(compare(value, Comparison::Equal, member))
+        compare(value, Comparison::Equal, member, copies)
     };
     let parts: Result<_, String> = members.iter().map(equals).collect();
     Ok(Predicate::Or(parts?))
 }
 
+/// The client writes the two bounds. The plugin also reads `{range, From, To}`.
+fn bounds(range: &[ErlangTerm]) -> Option<[&ErlangTerm; 2]> {
+    match range {
+        [from, to] => Some([from, to]),
+        [ErlangTerm::Tuple(parts)] => match parts.as_slice() {
+            [ErlangTerm::Atom("range"), from, to] => Some([from, to]),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// As in the plugin, one unknown bound makes it unknown, even if the value is beyond the other.
 fn between(
     value: &ErlangTerm,
-    range: &ErlangTerm,
+    [from, to]: [&ErlangTerm; 2],
     copies: &mut OperandCopies,
 ) -> Result<Predicate, String> {
-    let ErlangTerm::Tuple(parts) = range else {
-        return Ok(Predicate::Constant(None));
-    };
-    let [ErlangTerm::Atom("range"), from, to] = parts.as_slice() else {
-        return Ok(Predicate::Constant(None));
-    };
-    let value = operand(value, copies)?;
-    let not_below = compare(
+    let (value, from, to) = (
+        operand(value, copies)?,
+        operand(from, copies)?,
+        operand(to, copies)?,
+    );
+    let not_below = Predicate::compare(
         copy(&value, copies)?,
         Comparison::GreaterOrEqual,
-        operand(from, copies)?,
+        copy(&from, copies)?,
     );
-    Ok(not_below.and(compare(
-        value,
-        Comparison::LessOrEqual,
-        operand(to, copies)?,
-    )))
+    let not_above = Predicate::compare(value, Comparison::LessOrEqual, copy(&to, copies)?);
+    let within = unknown_with(from, not_below.and(not_above), copies)?;
+    unknown_with(to, within, copies)
 }
 
 fn like(
@@ -169,15 +217,15 @@ fn like(
     copies: &mut OperandCopies,
 ) -> Result<Predicate, String> {
     let ErlangTerm::Binary(pattern) = pattern else {
-        return Err(match pattern {
-            ErlangTerm::Atom("regex") => "{invalid_regex,\"not supported\"}".into(),
-            _ => "{invalid_like_pattern,not_a_binary_pattern}".into(),
-        });
+        return Err(invalid_pattern(match pattern {
+            ErlangTerm::Atom("regex") => "{invalid_regex,\"not supported\"}",
+            _ => "{invalid_like_pattern,not_a_binary_pattern}",
+        }));
     };
     let escape = match escape {
         ErlangTerm::Atom("no_escape") => None,
         ErlangTerm::Binary(letter) if letter.len() == 1 => Some(char::from(letter[0])),
-        _ => return Err("{invalid_like_pattern,invalid_escape}".into()),
+        _ => return Err(invalid_pattern("{invalid_like_pattern,invalid_escape}")),
     };
     Ok(Predicate::Like {
         operand: operand(text, copies)?,
@@ -186,7 +234,7 @@ fn like(
     })
 }
 
-/// A term as a value. A term without a meaning has no value.
+/// A term as a value.
 fn operand(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Operand, String> {
     let parts = match term {
         ErlangTerm::Tuple(parts) => parts.as_slice(),
@@ -195,7 +243,7 @@ fn operand(term: &ErlangTerm, copies: &mut OperandCopies) -> Result<Operand, Str
         ErlangTerm::Float(number) => return Ok(Operand::Literal(Literal::Double(*number))),
         ErlangTerm::Atom("true") => return Ok(Operand::Literal(Literal::Bool(true))),
         ErlangTerm::Atom("false") => return Ok(Operand::Literal(Literal::Bool(false))),
-        ErlangTerm::Atom(_) | ErlangTerm::List(_) => return Ok(Operand::Literal(Literal::Null)),
+        ErlangTerm::Atom(_) | ErlangTerm::List(_) => return Err(meaningless(term, "value")),
     };
     Ok(match parts {
         [ErlangTerm::Atom("ident"), ErlangTerm::Binary(name)] => property(name),
@@ -295,8 +343,23 @@ mod tests {
             (r#"{is_null,{ident,<<"missing">>}}."#, true),
             (r#"{not_null,{ident,<<"s">>}}"#, true),
             ("true", true),
-            ("1.", false),
-            ("{}.", false),
+            (r#"{'between',{'ident',<<"n">>},2,5}."#, true),
+            (r#"{'between',{'ident',<<"n">>},2,4}."#, false),
+            (r#"{'not_between',{'ident',<<"n">>},2,4}."#, true),
+            (
+                r#"{'between',{'ident',<<"n">>},{'-',1},{'*',{'ident',<<"f">>},4}}."#,
+                true,
+            ),
+            (
+                r#"{'not_between',{'ident',<<"n">>},{'ident',<<"missing">>},4}."#,
+                false,
+            ),
+            (r#"{'not_between',{'ident',<<"missing">>},2,4}."#, false),
+            (
+                r#"{'<>',{'ident',<<"n">>},{'+',{'ident',<<"missing">>},1}}."#,
+                false,
+            ),
+            (r#"{'=',{'/',{'ident',<<"n">>},2},2.5}."#, true),
         ] {
             let predicate = parse(selector).unwrap();
             assert_eq!(predicate.matches(&SelectedMessage), matches, "{selector}");
@@ -321,12 +384,38 @@ mod tests {
                 let tuple = format!("{{'{operator}'{}}}", format!(",{term}").repeat(count));
                 for selector in [format!("{{is_null,{tuple}}}"), tuple] {
                     if let Err(refusal) = parse(&selector) {
-                        assert!(refusal.contains("invalid_like_pattern"), "{refusal}");
+                        assert!(refusal.starts_with("invalid JMS selector"), "{refusal}");
                     }
                 }
             }
         }
-        assert!(!parse("{ident,6}.").unwrap().matches(&SelectedMessage));
+    }
+
+    #[test]
+    fn a_term_without_a_meaning_is_refused() {
+        for (selector, expected) in [
+            ("1.", "a number is no condition"),
+            ("{}.", "a tuple without an operator is no condition"),
+            ("{ident,6}.", "'ident' with these operands is no condition"),
+            (
+                "{between,1,2}.",
+                "'between' with these operands is no condition",
+            ),
+            (
+                "{'and',true,true,true}.",
+                "'and' with these operands is no condition",
+            ),
+            (
+                "{'or',true,{'+',1,2}}.",
+                "'+' with these operands is no condition",
+            ),
+            ("{in,1,2}.", "'in' with these operands is no condition"),
+            ("{'=',1,range}.", "the atom 'range' is no value"),
+            ("{'=',1,\"a\"}.", "a list is no value"),
+        ] {
+            let expected = format!("invalid JMS selector: {expected}");
+            assert_eq!(parse(selector), Err(expected), "{selector}");
+        }
     }
 
     #[test]
