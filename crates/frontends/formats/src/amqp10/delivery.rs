@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use amqp10::{Amqp10Encoder, Amqp10MessageHead, Message, Value, descriptor};
 use broker::command_batch::AnnotatedOutcome;
-use broker::id::Position;
+use broker::id::{MessageRef, Position};
 use broker::record::Record;
 use broker::streams::FILTER_VALUE;
 use openwire::DestinationKind;
@@ -31,6 +31,9 @@ pub struct Amqp10Delivery<'a> {
     pub annotations: &'a [u8],
     /// The source of a link in ActiveMQ's dialect, with its name as clients know it.
     pub jms_source: Option<(DestinationKind, &'a str)>,
+    /// On a JMS link: an MQTT message, which has neither an id nor a time, gets an id from this name, and its time of
+    /// arrival.
+    pub name: Option<MessageRef>,
 }
 
 /// The body of a converted message.
@@ -129,6 +132,8 @@ fn shared<'r>(
         annotations: [],
         offset,
         jms_source,
+        // The result is kept for this message only.
+        name: _,
     } = *delivery
     else {
         return None;

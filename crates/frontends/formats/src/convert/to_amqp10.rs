@@ -14,6 +14,7 @@ use super::amqp10_extras::Amqp10Extras;
 use super::from_amqp::KEYS;
 use super::from_mqtt::MQTT_QOS;
 use super::to_amqp::{DROPPED, SERIALIZED};
+use super::to_openwire::FOREIGN_PRODUCER;
 use super::vouched::VouchedName;
 use super::{PortableBody, PortableMessage, PortableValue};
 use crate::amqp10::address::jms_kind_number;
@@ -35,6 +36,12 @@ pub(crate) fn write<'r>(
         id if id == StoredLanguage::Mqtt.id() && to.is_none() => Amqp10Extras::of_mqtt(&portable),
         _ => Amqp10Extras::default(),
     };
+    let is_mqtt = head.envelope.language == StoredLanguage::Mqtt.id();
+    if let Some(name) = head.delivery.name.filter(|_| is_mqtt) {
+        // As for OpenWire clients.
+        portable.message_id = Some(format!("{FOREIGN_PRODUCER}:0:0:{}", name.as_u64()).into());
+        portable.timestamp.get_or_insert(head.envelope.received);
+    }
     let filter_value = head.envelope.filter_value;
     if filter_value.is_some() {
         portable.properties.retain(|(name, _)| name != FILTER_VALUE);

@@ -451,3 +451,37 @@ fn virtual_topics_have_their_prefix_once() {
     assert_eq!(mapping.name_in_key("ann.lee"), "ann/lee");
     assert!(mapping.matches("+", "VirtualTopic/a") && !mapping.matches("#", "$SYS/a"));
 }
+
+#[test]
+fn a_jms_link_of_amqp_1_0_gets_the_id_and_the_time_that_openwire_gets() {
+    use broker::id::{Index, MessageRef, ShardId};
+
+    use crate::amqp10::delivery::{self, Amqp10Delivery};
+
+    let (sample, name) = (
+        RecordSample::published("a/b", &[]),
+        MessageRef::new(ShardId::LOG, Index(9), 0),
+    );
+    let link = Amqp10Delivery {
+        jms_source: Some((openwire::DestinationKind::Topic, "a.b")),
+        name: Some(name),
+        ..Amqp10Delivery::default()
+    };
+    let mut bytes = Vec::new();
+    let rest = delivery::write(&sample.record(), &link, &mut bytes);
+    bytes.extend_from_slice(&rest);
+    let received = crate::amqp10::received::ReceivedAmqp10::parse(&bytes).unwrap();
+    let copy = RecordSample::new(
+        &received.envelope(TOPICS, "a.b", Millis(0)),
+        &received.native(),
+    );
+    let id_and_time = |it: &RecordSample| {
+        let portable = portable(&it.record());
+        (
+            portable.message_id.unwrap().into_owned(),
+            portable.timestamp,
+        )
+    };
+    assert_eq!(id_and_time(&copy), id_and_time(&sample.through_openwire()));
+    assert_eq!(id_and_time(&copy).1, Some(NOW));
+}

@@ -445,6 +445,7 @@ impl SourceNode for JmsSource {
             delivery_count: redelivery_counter(delivery, &record.envelope),
             redelivered: delivery.redelivered,
             jms_source: Some((place.kind, place.shown_name())),
+            name: Some(delivery.name()),
             ..Amqp10Delivery::default()
         }
     }
