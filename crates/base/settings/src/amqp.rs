@@ -31,6 +31,8 @@ section! {
         default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
         activemq_anonymous: bool = true;
+        /// An AMQP 1.0 address that is only a name is a queue in [RabbitMQ's dialect](../protocols/amqp10.md#names).
+        bare_names_like_rabbitmq: Option<bool>, unset("`true` for data that began on a server like RabbitMQ");
         /// The server suggests this heartbeat interval, or no heartbeats with 0.
         heartbeat: u16 = 60, unit("seconds");
         /// A client may choose a maximum frame size up to this one.
@@ -46,6 +48,8 @@ section! {
         channel_max_per_node: usize, range(0..=U32_MAX);
         /// A channel may have this many consumers.
         consumer_max_per_channel: usize = 65_536, range(1..=U32_MAX);
+        /// A consumer has this prefetch until its channel sets one with `basic.qos`. With 0, there is no limit.
+        default_consumer_prefetch: u16;
         /// An AMQP 1.0 connection may have this many sessions. With 0, `amqp.channel_max` applies.
         session_max_per_connection: u16;
         /// An AMQP 1.0 session may have this many links.

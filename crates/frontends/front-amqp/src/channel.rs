@@ -105,10 +105,11 @@ pub(crate) struct AmqpChannels {
 
 impl AmqpChannels {
     /// Opens a channel that is not open.
-    pub fn open(&mut self, number: u16) {
+    pub fn open(&mut self, number: u16, prefetch: u16) {
         self.generations = self.generations.wrapping_add(1) & GENERATION_MAX;
         let channel = AmqpChannel {
             generation: self.generations,
+            prefetch,
             ..AmqpChannel::default()
         };
         self.channels.insert(number, channel);

@@ -366,7 +366,8 @@ impl AmqpConnection {
         let admitted = scope.cx.admit_memory(self.session, CHANNEL_BYTES);
         admitted.map_err(|it| AmqpError::not_allowed(it.to_string()))?;
         self.count_channel(scope)?;
-        self.channels.open(number);
+        let prefetch = scope.shared.settings.amqp.default_consumer_prefetch;
+        self.channels.open(number, prefetch);
         self.has_had_channel = true;
         self.send(number, &Method::ChannelOpenOk, scope);
         let mut observer = scope.observer(self.session);

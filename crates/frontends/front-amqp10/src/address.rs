@@ -4,12 +4,15 @@
 //! The server announces the properties of both brokers, so Qpid JMS prefixes every name, and `queue:///queues/a`
 //! means `/queues/a`.
 //!
-//! Caveats: a JMS queue whose name begins like one of RabbitMQ's addresses cannot be reached. A bare name of
-//! RabbitMQ's format v1 gets ActiveMQ's outcomes.
+//! A bare name is a queue in both brokers. It is RabbitMQ's with `amqp.bare_names_like_rabbitmq`, or if the link asks
+//! for an offset in a stream. In both dialects, the queue that it creates is durable.
+//!
+//! Caveats: a JMS queue whose name begins like one of RabbitMQ's addresses cannot be reached. On the anonymous relay, a
+//! bare name is always ActiveMQ's: RabbitMQ accepts none there.
 
 use std::rc::Rc;
 
-use amqp10::{Attach, Role, Source, Target, TargetOrCoordinator};
+use amqp10::{Attach, Role, Source, Target, TargetOrCoordinator, TerminusDurability};
 use formats::amqp10::received::ReceivedAmqp10;
 use gateway::guard::Rehearsal;
 use openwire::DestinationKind;
@@ -19,7 +22,7 @@ use crate::error::Amqp10Error;
 use crate::incoming::{ArrivedMessage, TransferVerdict};
 use crate::node::{AttachAnswer, AttachStep, TargetNode};
 use crate::rabbitmq::address::RabbitmqAddress;
-use crate::rabbitmq::{self, direct_reply, management};
+use crate::rabbitmq::{self, direct_reply, filters, management};
 use crate::scope::Amqp10Scope;
 use crate::session::Amqp10Session;
 use crate::settings::NAME_BYTES_MAX;
@@ -68,7 +71,11 @@ pub(crate) fn rehearse(
     let (Some(text), kind) = (address.filter(is_object), named_kind(capabilities)) else {
         return;
     };
-    match (attach.role, in_rabbitmq_dialect(text, || kind)) {
+    let address = match bare_queue(attach, text, kind, scope) {
+        Some(queue) => Ok(Some(queue)),
+        None => in_rabbitmq_dialect(text, || kind),
+    };
+    match (attach.role, address) {
         (Role::Receiver, Ok(Some(address))) => rabbitmq::source::rehearse(&address, rehearsal),
         (Role::Receiver, Ok(None)) => activemq::rehearse_source(attach, scope, rehearsal),
         (Role::Sender, Ok(Some(address))) => rabbitmq::target::rehearse(&address, scope, rehearsal),
@@ -87,10 +94,18 @@ fn attach_source(
     }
     match source.address.filter(|_| !source.dynamic) {
         Some(management::ADDRESS) => management::attach(attach, scope),
-        Some(text) => match in_rabbitmq_dialect(text, || named_kind(source.capabilities))? {
-            Some(address) => rabbitmq::source::attach(attach, address, scope),
-            None => activemq::attach_source(attach, source, scope),
-        },
+        Some(text) => {
+            let kind = named_kind(source.capabilities);
+            if let Some(queue) = bare_queue(attach, text, kind, scope) {
+                let durable = TerminusDurability::Configuration;
+                let source = Some(Source { durable, ..*source });
+                return rabbitmq::source::attach(&Attach { source, ..*attach }, queue, scope);
+            }
+            match in_rabbitmq_dialect(text, || kind)? {
+                Some(address) => rabbitmq::source::attach(attach, address, scope),
+                None => activemq::attach_source(attach, source, scope),
+            }
+        }
         None if source.dynamic => activemq::attach_source(attach, source, scope),
         None => Err(Amqp10Error::invalid_field("the source has no address")),
     }
@@ -110,11 +125,36 @@ fn attach_target(
             Ok(AttachStep::Target(Rc::new(AnonymousRelay), answer))
         }
         Some(management::ADDRESS) => management::attach(attach, scope),
-        Some(text) => match in_rabbitmq_dialect(text, || named_kind(target.capabilities))? {
-            Some(address) => rabbitmq::target::attach(target, address, scope),
-            None => activemq::attach_target(attach, target, scope),
-        },
+        Some(text) => {
+            let kind = named_kind(target.capabilities);
+            if let Some(queue) = bare_queue(attach, text, kind, scope) {
+                let durable = TerminusDurability::Configuration;
+                return rabbitmq::target::attach(&Target { durable, ..*target }, queue, scope);
+            }
+            match in_rabbitmq_dialect(text, || kind)? {
+                Some(address) => rabbitmq::target::attach(target, address, scope),
+                None => activemq::attach_target(attach, target, scope),
+            }
+        }
     }
+}
+
+/// The queue of a link whose address is a bare name, if that is RabbitMQ's. `jms_kind` is the kind of destination that
+/// the client has named.
+fn bare_queue<'t>(
+    attach: &Attach<'_>,
+    text: &'t str,
+    jms_kind: Option<DestinationKind>,
+    scope: &Amqp10Scope<'_, '_>,
+) -> Option<RabbitmqAddress<'t>> {
+    let source = attach.source.filter(|_| attach.role == Role::Receiver);
+    let has_offset = || source.is_some_and(|it| filters::has_stream_offset(it.filter));
+    let is_chosen = scope.shared.settings.amqp.bare_names_like_rabbitmq == Some(true);
+    let is_bare = jms_kind.is_none()
+        && !text.is_empty()
+        && !text.contains("://")
+        && matches!(in_rabbitmq_dialect(text, || None), Ok(None));
+    (is_bare && (is_chosen || has_offset())).then(|| RabbitmqAddress::DeclaredQueue(text.into()))
 }
 
 /// The server's terminus for a target that has no state of its own.

@@ -169,6 +169,17 @@ impl<'a> FiltersInEffect<'a> {
     }
 }
 
+/// Whether the filters of a source say where to begin in a stream.
+pub(crate) fn has_stream_offset(filters: Map<'_>) -> bool {
+    filters.iter().take(FILTERS_MAX).any(|(key, value)| {
+        let filter = match value {
+            Value::Described(_) => Filter::from_value(value).ok(),
+            plain => Some(named_by_key(key.as_str().unwrap_or_default(), plain)),
+        };
+        matches!(filter, Some(Filter::StreamOffset(_)))
+    })
+}
+
 /// RabbitMQ 3 took a filter for streams by its key, without a descriptor.
 fn named_by_key<'a>(key: &str, value: Value<'a>) -> Filter<'a> {
     match (key, value) {

@@ -95,6 +95,50 @@ fn filtered(node: &mut GatewayHarness, address: &str, filters: Fields<'_>) -> St
 }
 
 #[test]
+fn a_bare_name_reads_a_stream_from_an_offset() {
+    let node = &mut filled("stream");
+    assert_eq!(
+        filtered(node, "f", &[(STREAM_OFFSET_SPEC, Value::Ulong(1))]),
+        "1: 1 2"
+    );
+}
+
+#[test]
+fn a_bare_name_like_rabbitmqs_is_a_durable_queue_without_activemqs_dead_letters() {
+    for (is_chosen, address, has_dead_letters) in [
+        (true, "new", false),
+        (true, "queue://new", true),
+        (false, "new", true),
+    ] {
+        let mut settings = front_amqp10::Amqp10Settings::default();
+        settings.amqp.bare_names_like_rabbitmq = Some(is_chosen);
+        let node = &mut testbed::amqp10_client::node_with(settings);
+        let mut peer = Amqp10Peer::open(node);
+        peer.attach(node, sender(0, address));
+        let mut payload = Vec::new();
+        amqp10::Header {
+            durable: true,
+            ..amqp10::Header::default()
+        }
+        .encode(&mut payload);
+        write_section(descriptor::DATA, Value::Binary(b"m"), &mut payload);
+        let transfer = peer.new_transfer(0);
+        peer.transfer(node, transfer, &payload);
+        peer.attach(node, receiver(1, address));
+        assert_eq!(peer.flow(node, credit(1, 0, 1)), "transfer 1 m");
+        peer.settle(node, (0, 0), Outcome::Rejected(amqp10::Rejected::default()));
+        assert_eq!(counts(node, "new"), (0, 0));
+        let dead = node.queue_status("ActiveMQ.DLQ").map(|it| it.ready);
+        assert_eq!(dead, has_dead_letters.then_some(1), "{is_chosen} {address}");
+        let names = node.topology().scope(broker::id::NamespaceId::DEFAULT);
+        assert_eq!(
+            names.queue("new").unwrap().id.durability(),
+            broker::id::Durability::Durable
+        );
+    }
+}
+
+#[test]
 fn a_stream_is_read_from_an_offset_and_by_filter_values() {
     let node = &mut filled("stream");
     let values = (

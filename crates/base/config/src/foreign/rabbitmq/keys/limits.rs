@@ -11,10 +11,16 @@ const ALIASES: [(&str, &str); 2] = [
     ("max_channels_per_connection", "channel_max"),
 ];
 /// Keys of `[amqp]` that RabbitMQ lacks.
-const OWN_KEYS: [&str; 2] = ["amqp.version", "amqp.activemq_anonymous"];
+const OWN_KEYS: [&str; 3] = [
+    "amqp.version",
+    "amqp.activemq_anonymous",
+    "amqp.bare_names_like_rabbitmq",
+];
 const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 /// RabbitMQ's default, and ours.
 const MEMORY_PERCENT: i64 = 60;
+/// Troika's limit for a TLS handshake.
+const HANDSHAKE_MS: u64 = 10_000;
 
 impl ConfTranslator<'_> {
     /// `parts` are those of the key.
@@ -45,6 +51,12 @@ impl ConfTranslator<'_> {
             ["prevent_startup_if_node_was_reset"] => match is_on(value)? {
                 true => Err("Troika has no such check; remove the key, and check the mount before a start".into()),
                 false => as_it_is("Troika starts with an empty data directory"),
+            },
+            ["ssl_handshake_timeout"] => match value.parse::<u64>() {
+                Ok(..=HANDSHAKE_MS) => {
+                    as_it_is("a handshake may take 10 s, and limits.unauthenticated_connections limits their number")
+                }
+                _ => omitted("a handshake may take only 10 s"),
             },
             ["event_exchange", "vhost"] => match value {
                 "/" => as_it_is("events are published in /"),
