@@ -71,7 +71,12 @@ fn spec(kind: FrontendKind) -> FrontendSpec {
             vhost: None,
         },
         FrontendKind::Bridges => FrontendSpec {
-            create: |it, _| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
+            create: |it, _| {
+                let shovels = it.config.rabbitmq.shovels.iter();
+                let shovels = shovels.map(|(name, definition)| (&**name, &*definition.0));
+                let frontend = BridgeFrontend::new(it.config.amqp.max_message_size);
+                Box::new(frontend.with_static_shovels(shovels))
+            },
             vhost: None,
         },
     }

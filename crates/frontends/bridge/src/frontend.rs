@@ -15,12 +15,13 @@ use crate::end::{LinkFault, Side};
 use crate::federation::Federation;
 use crate::links::BridgeLinks;
 use crate::peer_test::PeerTestPlan;
-use crate::shovel::Shovels;
+use crate::shovel::{Shovels, StaticShovels};
 
 pub struct BridgeFrontend {
     phase: FrontendPhase,
     links: BridgeLinks,
     shovels: Shovels,
+    static_shovels: StaticShovels,
     federation: Federation,
     tests_begun: u64,
 }
@@ -41,10 +42,22 @@ impl BridgeFrontend {
         BridgeFrontend {
             phase: FrontendPhase::New,
             shovels: Shovels::new(links.shared.new_session()),
+            static_shovels: StaticShovels::default(),
             federation: Federation::new(&mut links),
             links,
             tests_begun: 0,
         }
+    }
+
+    /// Adds shovels that are settings, each as its name and the JSON text of its definition.
+    pub fn with_static_shovels<'a>(
+        mut self,
+        shovels: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> BridgeFrontend {
+        for (name, definition) in shovels {
+            self.static_shovels.define(name, definition);
+        }
+        self
     }
 
     fn lost(&mut self, session: SessionId, fault: LinkFault, cx: &mut Context<'_>) {
@@ -89,6 +102,7 @@ impl Frontend for BridgeFrontend {
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         if self.phase == FrontendPhase::Running {
             self.shovels.topology_changed(fact, &mut self.links, cx);
+            self.static_shovels.topology_changed(fact, &mut self.links);
             self.federation.topology_changed(fact, &mut self.links);
         }
     }
@@ -103,6 +117,7 @@ impl Frontend for BridgeFrontend {
         if self.phase == FrontendPhase::New {
             self.phase = FrontendPhase::Running;
             self.shovels.start(&mut self.links, cx);
+            self.static_shovels.start(&mut self.links, cx.topology);
             self.federation.start(cx.topology);
         }
         self.shovels.tick(cx.now);

@@ -11,7 +11,7 @@ use broker::topology::{
 };
 use gateway::access::User;
 use gateway::bridges::{
-    BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS, is_network_paused,
+    BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS, STATIC_LINK, is_network_paused,
 };
 use gateway::sender::MessageSender;
 use serde_json::Value;
@@ -303,7 +303,11 @@ impl<'a> NamedBridge<'a> {
                 .filter(|it| status::bridge_kind(it.id.kind) == kind);
             let accepted = links.clone().filter(|link| link.is_accepted).count();
             let links: Vec<_> = links.map(|link| link.id.clone()).collect();
-            let exists = definition.is_some() || (kind == BridgeKind::Network && !links.is_empty());
+            let is_setting = |link: &LinkId| match kind {
+                BridgeKind::Shovel => *link.link == *STATIC_LINK,
+                _ => kind == BridgeKind::Network,
+            };
+            let exists = definition.is_some() || links.iter().any(is_setting);
             let definition = definition.map(|definition| &**definition);
             exists.then_some(FoundBridge {
                 kind,
@@ -321,7 +325,19 @@ impl<'a> NamedBridge<'a> {
                 other.kind.name()
             ))),
             (Some(one), None) if one.definition.is_none() && self.restricted_user().is_some() => {
-                let text = "only an administrator may change a network";
+                let noun = if one.kind == BridgeKind::Shovel {
+                    "static shovel"
+                } else {
+                    "network"
+                };
+                Err(ControlError::Refused(format!(
+                    "only an administrator may change a {noun}"
+                )))
+            }
+            (Some(one), None)
+                if one.definition.is_none() && one.kind == BridgeKind::Shovel && !is_order =>
+            {
+                let text = "a static shovel is a setting: change it there, and restart the server";
                 Err(ControlError::Refused(text.to_owned()))
             }
             (Some(one), None) => Ok(one),

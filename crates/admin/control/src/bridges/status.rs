@@ -8,7 +8,9 @@ use broker::bookmark::BookmarkOwner;
 use broker::id::Durability;
 use broker::node::IntakeReport;
 use broker::topology::{ComponentParameter, Topology, TopologyScope};
-use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkStatus};
+use gateway::bridges::{
+    BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkStatus, STATIC_LINK,
+};
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 use sha2::{Digest, Sha256};
 
@@ -158,7 +160,9 @@ pub fn rows(
         }
     }
     each_link(handle, topology, &mut |bridge, link| {
-        let row = match bridge.kind == BridgeKind::Network && vhosts.contains(bridge.vhost) {
+        let is_static = bridge.kind == BridgeKind::Shovel && link.name == STATIC_LINK;
+        let is_setting = is_static || bridge.kind == BridgeKind::Network;
+        let row = match is_setting && vhosts.contains(bridge.vhost) {
             true => Some(
                 (rows.entry(bridge)).or_insert_with_key(|it| idle_row(it.vhost, it.kind, &it.name)),
             ),

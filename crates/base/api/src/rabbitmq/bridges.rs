@@ -13,7 +13,7 @@ pub struct RabbitShovel {
     pub node: String,
     pub name: String,
     pub vhost: String,
-    /// Always `dynamic`.
+    /// `dynamic`, or `static` for one that is a setting.
     pub r#type: &'static str,
     /// `starting`, `running` or `terminated`.
     pub state: &'static str,
@@ -82,7 +82,11 @@ impl RabbitShovel {
             node: node.to_owned(),
             name: bridge.name.clone(),
             vhost: bridge.vhost.clone(),
-            r#type: "dynamic",
+            r#type: if link.is_some_and(|it| !it.name.is_empty()) {
+                "static"
+            } else {
+                "dynamic"
+            },
             state: RabbitShovel::state(bridge.state),
             timestamp: link.map(timestamp),
             reason: reason(bridge.state, &bridge.reason),

@@ -10,6 +10,7 @@
 
 pub mod activemq;
 mod catalog;
+mod cbc_mode;
 #[cfg(test)]
 mod growth_tests;
 mod java_options;

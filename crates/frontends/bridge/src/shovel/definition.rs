@@ -3,11 +3,12 @@
 use gateway::bridges::BridgeUri;
 use serde_json::Value;
 
+use super::declaration::EndDeclaration;
 use super::keys::Keys;
 use super::properties::PublishProperties;
 use super::{amqp10_ends, mirror, other_ends};
 use crate::ends::Amqp10Remote;
-use crate::plan::LinkAckMode;
+use crate::plan::{LinkAckMode, LinkOptions};
 use crate::route::TargetRoute;
 use crate::uris::{amqp_uris, parse_uris};
 
@@ -63,6 +64,8 @@ pub(super) struct EndDefinition {
     pub queue_arguments: Vec<u8>,
     /// A missing queue is not declared.
     pub is_predeclared: bool,
+    /// Only a static shovel has any.
+    pub declarations: Vec<EndDeclaration>,
 }
 
 /// When a shovel deletes itself.
@@ -96,11 +99,49 @@ pub(super) struct ShovelDefinition {
     pub stream_port: Option<u16>,
     /// At the end of a mirror of ActiveMQ's topic, the source only removes its subscription.
     pub unsubscribes: bool,
+    /// It comes from the settings. Nothing about it is stored.
+    pub is_static: bool,
 }
 
 impl ShovelDefinition {
     pub fn parse(value: &Value) -> Result<ShovelDefinition, String> {
+        let definition = ShovelDefinition::read(Keys::of("a shovel", value)?)?;
+        definition.check().map(|()| definition)
+    }
+
+    /// A static shovel declares only what its two lists have. Without `src-queue`, it reads the last queue of its list.
+    pub fn parse_static(value: &Value) -> Result<ShovelDefinition, String> {
         let mut keys = Keys::of("a shovel", value)?;
+        let of_source = EndDeclaration::list("src-declarations", &mut keys)?;
+        let of_target = EndDeclaration::list("dest-declarations", &mut keys)?;
+        let mut it = ShovelDefinition::read(keys)?;
+        it.is_static = true;
+        for (end, declarations) in [(&mut it.source, of_source), (&mut it.target, of_target)] {
+            let is_amqp091 = matches!(end.protocol, EndProtocol::Amqp | EndProtocol::Local);
+            let is_amqp10 = end.protocol == EndProtocol::Amqp10 && declarations.is_empty();
+            if end.topic.is_some() || !(is_amqp091 || is_amqp10) {
+                return Err("a static shovel has queues and exchanges of AMQP 0-9-1, or addresses of AMQP 1.0".into());
+            }
+            (end.is_predeclared, end.declarations) = (is_amqp091, declarations);
+        }
+        let ends = it.delete_after != DeleteAfter::Never || it.delete_after_ms.is_some();
+        if ends || it.is_migration {
+            return Err("only a dynamic shovel can delete itself, or be a migration".into());
+        }
+        it.check().map(|()| it)
+    }
+
+    /// `label` names the shovel in the log.
+    pub fn link_options(&self, label: String) -> LinkOptions {
+        LinkOptions {
+            label,
+            ack_mode: self.ack_mode,
+            prefetch: self.prefetch,
+            reconnect_delay_ms: self.reconnect_delay_ms,
+        }
+    }
+
+    fn read(mut keys: Keys<'_>) -> Result<ShovelDefinition, String> {
         let [prefetch, properties, forward_headers, timestamp_header] = [
             "src-prefetch-count",
             "dest-publish-properties",
@@ -128,6 +169,7 @@ impl ShovelDefinition {
             is_migration: (keys.typed("migration", "an object", Value::as_object)?).is_some(),
             stream_port: (keys.number("src-stream-port", 1, 65_535)?).map(|port| port as u16),
             unsubscribes: keys.flag("src-unsubscribe")?,
+            is_static: false,
         };
         // They only protect the parameter from deletion.
         keys.flag("internal")?;
@@ -135,7 +177,6 @@ impl ShovelDefinition {
         definition.check_mirror(keys.value(prefetch).is_some())?;
         amqp10_ends::refuse_replacements(&definition.target, &mut keys)?;
         keys.finish()?;
-        definition.check()?;
         Ok(definition)
     }
 
@@ -149,7 +190,11 @@ impl ShovelDefinition {
             &source.topic,
             &source.address,
         ];
-        if names.iter().all(|name| name.is_none()) {
+        let declares_queue = source
+            .declarations
+            .iter()
+            .any(EndDeclaration::declares_queue);
+        if names.iter().all(|name| name.is_none()) && !declares_queue {
             return Err("Must specify 'src-exchange' or 'src-queue'".into());
         }
         if matches!(self.delete_after, DeleteAfter::Count(_)) && self.ack_mode == LinkAckMode::NoAck
@@ -208,6 +253,7 @@ impl EndDefinition {
             key: keys.name(&key("exchange-key"))?,
             queue_arguments: keys.table(&key("queue-args"))?,
             is_predeclared: keys.flag(&key("predeclared"))?,
+            declarations: Vec::new(),
         };
         if end.queue.is_some() && end.exchange.is_some() {
             return Err(format!(

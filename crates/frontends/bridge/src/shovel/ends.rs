@@ -32,7 +32,12 @@ impl ShovelPlan {
             let reason = "its queue is being migrated, so it waits for `troika migrate cutover`";
             return Err(LinkFault::new(reason));
         }
-        let (end, identity) = (&self.definition.source, self.identity(cx)?);
+        let end = &self.definition.source;
+        // It has no parameter to which a bookmark could belong.
+        if self.definition.is_static && end.protocol != EndProtocol::Amqp10 {
+            return self.place(end, attempt).source(cx);
+        }
+        let identity = self.identity(cx)?;
         let (uri, name) = (end.uri(attempt), self.definition.consumer_tag.clone());
         if let Some(port) = self.definition.stream_port {
             let mut peer = self.peer(uri, cx)?;

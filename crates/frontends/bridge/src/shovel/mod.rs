@@ -1,9 +1,10 @@
-//! RabbitMQ's dynamic shovels: one link for each parameter of the component `shovel`.
+//! RabbitMQ's dynamic shovels: one link for each parameter of the component `shovel`. `statics` has the others.
 //!
 //! Caveat: the count of `src-delete-after` is logged after its messages. If the lead ends in between, the next one
 //! moves that many more.
 
 mod amqp10_ends;
+mod declaration;
 pub(crate) mod definition;
 mod ends;
 mod intakes;
@@ -15,6 +16,7 @@ mod other_ends;
 mod plan;
 mod progress;
 mod properties;
+mod statics;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -30,13 +32,14 @@ use gateway::frontend::Context;
 use gateway::guard::Exception;
 
 use crate::links::BridgeLinks;
-use crate::plan::LinkOptions;
 use definition::{DeleteAfter, ShovelDefinition};
 pub use intakes::intake_of;
 use intakes::{INTAKE_TOKEN, ShovelIntakes};
 pub use needs::{check, peer_tests};
 use plan::ShovelPlan;
 use progress::ShovelProgress;
+pub(crate) use statics::StaticShovels;
+pub use statics::check_static;
 
 /// The pause after the broker has refused to log a count or a deletion.
 const RETRY_MS: u64 = 5_000;
@@ -174,12 +177,7 @@ impl Shovels {
             },
             until: definition.delete_after_ms.map(|ms| cx.now.plus(ms)),
         });
-        let options = LinkOptions {
-            label,
-            ack_mode: definition.ack_mode,
-            prefetch: definition.prefetch,
-            reconnect_delay_ms: definition.reconnect_delay_ms,
-        };
+        let options = definition.link_options(label);
         let plan = ShovelPlan::new(
             definition,
             Arc::clone(&parameter),

@@ -24,11 +24,13 @@ pub(super) struct ShovelPlan {
     pub connection_name: String,
     /// The messages that this link may still move, as of its start.
     quota: Option<u64>,
-    /// These two are by [`Side`].
+    /// These are by [`Side`].
     attempts: [usize; 2],
     has_declared: [bool; 2],
-    /// The queue through which an exchange is read.
-    own_queue: String,
+    /// How many of an end's declarations are answered.
+    answered: [usize; 2],
+    /// The queue that an end has declared last. An exchange is read through that of the source.
+    own_queues: [String; 2],
     /// The encoded entry for `x-shovelled`.
     forward_entry: Vec<u8>,
 }
@@ -48,7 +50,8 @@ impl ShovelPlan {
             quota,
             attempts: [0; 2],
             has_declared: [false; 2],
-            own_queue: String::new(),
+            answered: [0; 2],
+            own_queues: Default::default(),
             forward_entry: Vec::new(),
         }
     }
@@ -71,15 +74,20 @@ impl ShovelPlan {
     fn begin_attempt(&mut self, side: Side, attempt: usize, cx: &Context<'_>) {
         self.attempts[side as usize] = attempt;
         self.has_declared[side as usize] = false;
+        self.answered[side as usize] = 0;
         if !self.definition.adds_forward_headers {
             return;
         }
         let (source, target) = (&self.definition.source, &self.definition.target);
+        let is_static = self.definition.is_static;
         let mut entry = Table::new()
             .with("shovelled-by", cluster_name(cx.topology))
-            .with("shovel-type", "dynamic")
-            .with("shovel-name", &*self.parameter.name)
-            .with("shovel-vhost", &*self.vhost)
+            .with("shovel-type", if is_static { "static" } else { "dynamic" })
+            .with("shovel-name", &*self.parameter.name);
+        if !is_static {
+            entry = entry.with("shovel-vhost", &*self.vhost);
+        }
+        entry = entry
             .with("src-uri", source.uri(self.attempts[0]).without_login())
             .with("dest-uri", target.uri(self.attempts[1]).without_login());
         let source_key = (source.exchange.as_ref()).map(|_| source.key.as_deref().unwrap_or(""));
@@ -93,7 +101,7 @@ impl ShovelPlan {
             ("dest-exchange-key", target.key.as_deref()),
             ("dest-queue", target.queue.as_deref()),
         ] {
-            if let Some(name) = name {
+            if let Some(name) = name.filter(|_| !is_static) {
                 entry = entry.with(key, name);
             }
         }
@@ -104,13 +112,19 @@ impl ShovelPlan {
         let source = &self.definition.source;
         let (queue, length) = match (answer, &source.exchange) {
             (Some(Method::QueueDeclareOk { queue, .. }), Some(exchange)) => {
-                self.own_queue = queue.into();
+                self.own_queues[Side::Source as usize] = queue.into();
                 calls.call(&bind(queue, exchange, source.key.as_deref().unwrap_or("")));
                 return Ok(());
             }
-            (Some(Method::QueueBindOk), Some(_)) => (self.own_queue.clone(), 0),
+            (Some(Method::QueueBindOk), Some(_)) => {
+                (self.own_queues[Side::Source as usize].clone(), 0)
+            }
             (Some(Method::QueueDeclareOk { message_count, .. }), None) => {
-                (source.queue.clone().unwrap_or_default(), message_count)
+                let declared = &self.own_queues[Side::Source as usize];
+                (
+                    source.queue.as_ref().unwrap_or(declared).clone(),
+                    message_count,
+                )
             }
             _ => {
                 return Err(LinkFault::new(
@@ -182,12 +196,19 @@ impl LinkPlan for ShovelPlan {
             migration.prepare_target(self.target_namespace(cx)?, cx.topology, calls);
             return Ok(());
         }
-        let end = self.end(side);
+        let (end, own_queue) = (self.end(side), &self.own_queues[side as usize]);
+        if let Some(next) = end.declarations.get(self.answered[side as usize]) {
+            calls.call(&next.method(own_queue));
+            return Ok(());
+        }
         if let Some(topic) = &end.topic {
             return prepare_topic(end, topic, self.attempts[side as usize], calls, cx);
         }
         match (side, &end.queue, end.exchange.as_deref()) {
             (_, Some(queue), _) => calls.call(&passive(queue)),
+            (Side::Source, None, None) if self.definition.is_static => {
+                calls.call(&passive(own_queue))
+            }
             (Side::Source, None, _) => calls.call(&exclusive("")),
             (Side::Target, None, None | Some("")) => calls.ready(),
             (Side::Target, None, Some(exchange)) => calls.call(&Method::ExchangeDeclare {
@@ -209,8 +230,15 @@ impl LinkPlan for ShovelPlan {
         side: Side,
         answer: CallAnswer<'_>,
         calls: &mut Calls,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
     ) -> EndResult {
+        if self.answered[side as usize] < self.end(side).declarations.len() {
+            if let Some(Method::QueueDeclareOk { queue, .. }) = answer? {
+                self.own_queues[side as usize] = queue.into();
+            }
+            self.answered[side as usize] += 1;
+            return self.connected(side, calls, cx);
+        }
         let is_first = !std::mem::replace(&mut self.has_declared[side as usize], true);
         let end = self.end(side);
         if let (Err(error), Some(queue)) = (&answer, &end.queue)

@@ -5,3 +5,4 @@ mod clock;
 mod fuzz_corpus;
 mod memory;
 mod shovel_definitions;
+mod static_shovels;

@@ -14,5 +14,6 @@ pub use definition::{
 };
 pub use status::{
     EndStatus, LinkCounters, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome,
+    STATIC_LINK,
 };
 pub use uri::{BridgeUri, InvalidUri, PASSWORD_MASK, Password, UriScheme};

@@ -25,6 +25,9 @@ impl LinkKind {
     }
 }
 
+/// The [name of the link](LinkId::link) of a static shovel.
+pub const STATIC_LINK: &str = "static";
+
 /// Stays the same across reconnects. Reports are sorted by it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LinkId {
@@ -33,7 +36,7 @@ pub struct LinkId {
     /// The name of the shovel, upstream or network connector.
     pub bridge: Arc<str>,
     /// Distinguishes the links of a bridge: the local exchange or queue of federation, or the peer of a network.
-    /// Empty for a shovel.
+    /// Empty for a dynamic shovel.
     pub link: Arc<str>,
 }
 

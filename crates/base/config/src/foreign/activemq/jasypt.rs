@@ -7,10 +7,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipher, BlockDecryptMut, KeyInit, KeyIvInit};
 use md5::{Digest, Md5};
 use pbkdf2::pbkdf2_hmac;
+
+use crate::foreign::cbc_mode::in_cbc_mode;
 
 pub(super) const DEFAULT_ALGORITHM: &str = "PBEWithMD5AndDES";
 /// ActiveMQ's own classes take the password from here.
@@ -140,17 +140,7 @@ impl JasyptEncryptor {
     }
 }
 
-fn in_cbc_mode<C>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>>
-where
-    C: BlockCipher + BlockDecryptMut + KeyInit,
-{
-    let decryptor = cbc::Decryptor::<C>::new_from_slices(key, iv).ok()?;
-    let mut data = data.to_vec();
-    let clear = decryptor.decrypt_padded_mut::<Pkcs7>(&mut data).ok()?;
-    Some(clear.to_vec())
-}
-
-fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
+pub(super) fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
     let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     (0..text.len()).step_by(2).map(byte).collect()
 }

@@ -4,6 +4,7 @@
 //! outcome have no prefix below which such a key could be, unless its protocol is not served.
 
 use crate::foreign::KeyOutcome;
+use crate::keys::is_within;
 
 /// Each reason with its keys, separated by blanks. A key stands for those below it, too; `*` at its end
 /// for any rest.
@@ -95,12 +96,12 @@ const OMITTED: &ReasonedKeys = &[
         "raft.data_dir stream.data_dir ra.data_dir osiris.data_dir mnesia.dir",
     ),
     (
-        "a handshake may take 10 s, and limits.unauthenticated_connections limits their number",
-        "ssl_handshake_timeout",
+        "Troika finds nodes by cluster_formation, and loads no plugin for it",
+        "autocluster clusterer",
     ),
     (
-        "Troika runs only the shovels that are parameters; create them with `troika bridge add`, or in definitions",
-        "shovel.shovels",
+        "Troika limits a STOMP frame as a whole, with stomp.max_frame_size",
+        "stomp.max_body_length stomp.max_header_length stomp.max_headers",
     ),
     (
         "this port serves no pages; management.hsts.policy sets the header for the host",
@@ -119,7 +120,7 @@ const OMITTED: &ReasonedKeys = &[
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "channel_interceptor tracing aws",
+        "channel_interceptor tracing aws web_stomp_examples web_mqtt_examples",
     ),
     (
         "Troika chooses this for its shovels and federation links itself",
@@ -160,7 +161,8 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "it is about Erlang's runtime",
         "hipe_compile background_gc_* num_acceptors sysmon_handler erlang vm_memory_* \
          memory_monitor_interval credit_flow_* default_worker_pool_size vhost_restart_strategy \
-         credentials_obfuscation",
+         credentials_obfuscation credentials_obfuscation_fallback_secret ssl_apps ssl.session_* \
+         ssl.ssl_pem_cache_clean ssl.bypass_pem_cache ssl.alert_timeout",
     ),
     (
         "Troika stores messages in another way",
@@ -185,16 +187,35 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
     ),
     (
         "Troika has one fixed set of features",
-        "feature_flags product motd_file connection_max_per_node definitions.hashing event_exchange.protocol",
+        "feature_flags product motd_file connection_max_per_node definitions.hashing",
     ),
 ];
+
+/// Keys whose usual values ask for nothing: each with those values, and with the reason why another one is left out.
+#[rustfmt::skip]
+const OMITTED_UNLESS_USUAL: [(&str, &str, &str); 12] = [
+    ("log.exchange", "false off", "Troika has no amq.rabbitmq.log; use `troika log --follow`"),
+    ("event_exchange.protocol", "amqp_0_9_1", "events are messages of AMQP 0-9-1, with their fields in headers"),
+    ("server_properties", "none", "Troika adds nothing to the properties that it tells clients"),
+    ("trace_vhosts", "none", "run `rabbitmqctl trace_on`, or set tracing in the definitions of the virtual host"),
+    ("stomp.trailing_lf", "true", "each STOMP frame ends with a line feed"),
+    ("stream.proxy_protocol", "false", "name the ports of streams in listeners.proxy_protocol"),
+    ("default_consumer_prefetch.global", "0", "the default is for each consumer; write {false, COUNT}"),
+    ("quorum_queue.property_equivalence.relaxed_checks_on_redeclaration", "false off",
+        "a client cannot declare a quorum queue again as a classic one"),
+    ("classic_queues_enabled", "true", ALL_TYPES),
+    ("quorum_queues_enabled", "true", ALL_TYPES),
+    ("stream_queues_enabled", "true", ALL_TYPES),
+    ("local_random_exchange_enabled", "true", ALL_TYPES),
+];
+const ALL_TYPES: &str = "Troika cannot turn a type off; deny the right to configure";
 
 /// The groups of keys that describe one port or one kind of connection.
 const PORTS: &str = "ssl_options amqp_client.ssl_options management.tcp management.ssl management.listener.ssl_opts \
     prometheus.tcp prometheus.ssl web_stomp.ssl web_mqtt.ssl";
 /// Their options that only tune it.
 const PORT_TUNING: &str = "backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout \
-    max_keepalive log_alert log_level bypass_pem_cache";
+    max_keepalive log_alert log_level bypass_pem_cache hibernate_after";
 
 /// With one of these in its name, an unknown setting of Erlang may be a safeguard.
 const SAFETY_WORDS: &str =
@@ -233,6 +254,21 @@ fn listed(key: &str) -> Option<KeyOutcome> {
         .or_else(|| reason(WITHOUT_EFFECT, key).map(KeyOutcome::WithoutEffect))
 }
 
+/// `None` unless the key is, or is below, one of [`OMITTED_UNLESS_USUAL`].
+pub(super) fn by_value(key: &str, value: &str) -> Option<KeyOutcome> {
+    // The keys below `log.exchange` only format what that one turns on.
+    let covers =
+        |listed: &str| key == listed || (is_within(key, listed) && listed != "log.exchange");
+    let (_, usual, why) = OMITTED_UNLESS_USUAL
+        .iter()
+        .find(|(listed, ..)| covers(listed))?;
+    Some(if usual.split(' ').any(|it| it == value) {
+        fulfilled("it is the default")
+    } else {
+        KeyOutcome::Omitted((*why).into())
+    })
+}
+
 /// The outcome of a key that is not translated.
 pub(super) fn outcome(key: &str) -> KeyOutcome {
     listed(key).unwrap_or_else(unknown)
@@ -258,6 +294,11 @@ pub(super) fn of_erlang(key: &str) -> KeyOutcome {
             "Troika cannot read this setting, which may be a safeguard; move it to rabbitmq.conf"
                 .into(),
         ),
-        None => KeyOutcome::WithoutEffect("Troika has no such setting".into()),
+        None => of_harmless_erlang(key),
     }
+}
+
+/// Like [`of_erlang`], for a setting that is known to be no safeguard.
+pub(super) fn of_harmless_erlang(key: &str) -> KeyOutcome {
+    listed(key).unwrap_or_else(|| KeyOutcome::WithoutEffect("Troika has no such setting".into()))
 }

@@ -11,6 +11,7 @@ mod logins;
 mod mqtt;
 mod oauth;
 mod plugin_ports;
+mod shovels;
 mod stomp;
 mod stream;
 mod tls;
@@ -21,6 +22,7 @@ use std::ops::Bound;
 use toml::{Table, Value};
 
 use super::default_user::{self, ConfUser, GUEST, REPLACING_KEYS};
+use super::encrypted::DECODER;
 use super::sources::{ConfLine, LineSyntax};
 use super::{ConfSurroundings, ignored};
 use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
@@ -52,6 +54,8 @@ struct ConfTranslator<'a> {
     user: ConfUser,
     /// The texts in each of our lists.
     listed: HashSet<(&'static str, String)>,
+    /// The keys of the listeners that have a single address.
+    bound: HashSet<&'static str>,
     /// Of the listeners of AMQP without and with TLS.
     plain: NamedAddresses<'a>,
     secure: NamedAddresses<'a>,
@@ -77,6 +81,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
         lines: counting,
         around,
         listed: HashSet::new(),
+        bound: HashSet::new(),
         plain: NamedAddresses::default(),
         secure: NamedAddresses::default(),
         versions: HashMap::new(),
@@ -204,6 +209,10 @@ impl<'a> ConfTranslator<'a> {
     }
 
     fn outcome(&mut self, line: &'a ConfLine) -> KeyOutcome {
+        let decided = line.outcome.clone();
+        if let Some(outcome) = decided.or_else(|| ignored::by_value(&line.key, &line.value)) {
+            return outcome;
+        }
         let taken = match line.syntax {
             LineSyntax::Conf => return self.take(line).unwrap_or_else(KeyOutcome::Refused),
             LineSyntax::Include { files: 0 } => {
@@ -224,7 +233,12 @@ impl<'a> ConfTranslator<'a> {
             LineSyntax::Erlang { is_plain: true, .. } => self.take(line),
         };
         match taken {
-            Ok(outcome) if outcome == ignored::unknown() => ignored::of_erlang(&line.key),
+            Ok(outcome) if outcome == ignored::unknown() => match line.syntax {
+                LineSyntax::Erlang {
+                    is_harmless: true, ..
+                } => ignored::of_harmless_erlang(&line.key),
+                _ => ignored::of_erlang(&line.key),
+            },
             Ok(outcome) => outcome,
             Err(why) => KeyOutcome::Refused(why),
         }
@@ -252,6 +266,10 @@ impl<'a> ConfTranslator<'a> {
             }
             ["mqtt" | "web_mqtt", _, ..] => self.take_mqtt(line),
             ["stream", _, ..] => self.take_stream(line),
+            ["shovel", _, ..] => self.take_shovel_setting(line),
+            [DECODER, _, ..] if line.syntax != LineSyntax::Conf => {
+                Ok(KeyOutcome::Taken("the key of encrypted values".into()))
+            }
             ["ssl_options"] | ["amqp_client", "ssl_options"] => nothing(value, "it sets no option"),
             ["ssl_options", _, ..] => self.take_tls(tls::AMQP, line),
             ["amqp_client", "ssl_options", name] => self.take_client_tls(name, line),
@@ -282,6 +300,18 @@ impl<'a> ConfTranslator<'a> {
                 "no ANONYMOUS among the mechanisms".into(),
             )),
             ["anonymous_login_pass"] => self.take_anonymous_password(),
+            [
+                "amqp1_0",
+                "convert_amqp091_headers_to_app_props" | "convert_app_props_to_amqp091_headers",
+            ] => {
+                if is_on(value)? {
+                    as_it_is("headers and application properties are always converted")
+                } else {
+                    omitted(
+                        "as in RabbitMQ 4, headers and application properties are always converted",
+                    )
+                }
+            }
             ["amqp1_0", name] => Self::take_amqp10_plugin(name, value),
             ["auth_mechanisms", _] => self.take_mechanism(line),
             ["auth_backends", _, ..] | ["http_dispatch", "auth_backends", _] => {
@@ -328,6 +358,7 @@ impl<'a> ConfTranslator<'a> {
                 }
                 other
             }
+            "stomp.max_connections" => self.take_connections_max(&["stomp", "stomps"], line),
             "web_stomp.max_connections" => {
                 self.take_connections_max(&["web_stomp", "web_stomp_tls"], line)
             }
@@ -457,10 +488,12 @@ fn number(value: &str) -> Result<i64, String> {
     number.ok_or_else(|| "it must be a whole number".into())
 }
 
-/// Refuses a value that RabbitMQ would decrypt.
+/// Refuses a value that is still encrypted.
 pub(super) fn clear_text(value: &str) -> Result<&str, String> {
     match value.starts_with("encrypted:") {
-        true => Err("Troika decrypts no values; write it in clear, or as $(VARIABLE)".into()),
+        true => Err(format!(
+            "it is encrypted, but advanced.config has no {DECODER}"
+        )),
         false => Ok(value),
     }
 }

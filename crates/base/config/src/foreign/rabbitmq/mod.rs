@@ -2,17 +2,22 @@
 //!
 //! - `sources`: finds the files, and splits them into keys and values. `variables`: the environment, and `env_file`.
 //!   `erlang`: the files and arguments in Erlang's syntax. `includes`: the files that a line names.
+//!   `encrypted`: their encrypted values. `plugins`: the file `enabled_plugins`.
 //! - `keys`: our setting for each key. `ignored`: the keys that have none.
 //! - `default_user`: the user that `default_user` and `default_pass` describe.
 
 mod default_user;
+mod encrypted;
 mod env_file;
 mod erlang;
+#[cfg(test)]
+mod erlang_tests;
 #[cfg(test)]
 mod formation_tests;
 mod ignored;
 mod includes;
 mod keys;
+mod plugins;
 #[cfg(test)]
 mod safety_tests;
 mod sources;
@@ -20,16 +25,17 @@ mod sources;
 mod tests;
 mod variables;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use settings::section;
 
 use super::TranslatedSettings;
-use super::regular_file::read_regular;
-use crate::ConfigError;
+use crate::{ConfigError, SecretKey};
 use variables::RabbitmqVariables;
 
 pub(crate) use erlang::terms;
+pub(crate) use plugins::EnabledPlugins;
 pub(crate) use sources::is_conf;
 pub(crate) use variables::{BITNAMI_PASSWORD, VARIABLE_PREFIX};
 
@@ -39,6 +45,14 @@ section! {
         file: Option<PathBuf>;
         /// The container image looks for a RabbitMQ volume at this path.
         volume: Option<PathBuf>;
+        /// The server runs these [static shovels](../bridges/shovels.md#static-shovels). Each name has a definition as
+        /// JSON text.
+        #[serde(skip_serializing)]
+        shovels: BTreeMap<String, SecretKey>, file_only;
+    }
+    computed {
+        /// A file or variable of RabbitMQ's server sets this one up.
+        is_in_its_place: bool;
     }
 }
 
@@ -65,10 +79,12 @@ pub(crate) fn translate(
     environment: &[(String, String)],
     around: ConfSurroundings,
 ) -> Result<TranslatedSettings, ConfigError> {
-    let plugins = enabled_plugins(path, environment);
+    let plugins = EnabledPlugins::of(path, environment);
     let around = ConfSurroundings {
-        has_mqtt_plugin: plugins.contains("_mqtt"),
-        has_stream_plugin: plugins.contains("rabbitmq_stream"),
+        has_mqtt_plugin: plugins.has("mqtt")
+            || plugins.has("web_mqtt")
+            || plugins.has("web_mqtt_examples"),
+        has_stream_plugin: plugins.has("stream") || plugins.has("stream_management"),
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);
@@ -82,7 +98,9 @@ pub(crate) fn translate(
     if around.is_image {
         lines.extend(variables.take_tls());
     }
+    encrypted::decrypt_lines(&mut lines);
     let mut translation = keys::translate(&lines, around);
+    plugins.add_to(&mut translation);
     translation.node_variables.extend(cookie);
     if translation.get("cluster.discovery").is_some() {
         variables.take_identity(&mut translation);
@@ -94,27 +112,12 @@ pub(crate) fn translate(
     Ok(translation)
 }
 
-/// The text that lists them. Empty if none can be read: the functions of all plugins are built in.
-fn enabled_plugins(conf: Option<&Path>, environment: &[(String, String)]) -> String {
-    let variable = |wanted: &str| {
-        let mut set = environment.iter().filter(|(_, value)| !value.is_empty());
-        set.find(|(name, _)| name == wanted).map(|(_, value)| value)
-    };
-    let folder = conf.and_then(|it| if it.is_dir() { Some(it) } else { it.parent() });
-    let file = variable("RABBITMQ_ENABLED_PLUGINS_FILE").map(PathBuf::from);
-    let file = file.or(folder.map(|folder| folder.join("enabled_plugins")));
-    let read = || String::from_utf8(read_regular(&file?).ok()?).ok();
-    let listed = variable("RABBITMQ_ENABLED_PLUGINS").cloned();
-    listed.or_else(read).unwrap_or_default()
-}
-
 pub(crate) fn translate_text(
     path: &Path,
     text: &str,
     variable: fn(&str) -> Option<String>,
 ) -> Result<TranslatedSettings, ConfigError> {
-    Ok(keys::translate(
-        &sources::parse(path, text, variable)?,
-        ConfSurroundings::default(),
-    ))
+    let mut lines = sources::parse(path, text, variable)?;
+    encrypted::decrypt_lines(&mut lines);
+    Ok(keys::translate(&lines, ConfSurroundings::default()))
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::variables::RabbitmqVariables;
 use super::{erlang, includes};
+use crate::foreign::KeyOutcome;
 use crate::{ConfigError, text_file};
 
 const LONG_QUOTE: &str = "'''";
@@ -16,6 +17,8 @@ pub(super) struct ConfLine {
     pub key: String,
     pub value: String,
     pub syntax: LineSyntax,
+    /// Set if the value could not be read.
+    pub outcome: Option<KeyOutcome>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -32,6 +35,8 @@ pub(super) enum LineSyntax {
         replaces: Vec<String>,
         /// A `rabbitmq.conf` could have such a value. Otherwise the value is empty.
         is_plain: bool,
+        /// RabbitMQ has no safeguard of this name, even if it sounds like one.
+        is_harmless: bool,
     },
 }
 
@@ -42,6 +47,7 @@ impl ConfLine {
             key: key.to_owned(),
             value: value.to_owned(),
             syntax: LineSyntax::Conf,
+            outcome: None,
         }
     }
 }

@@ -140,8 +140,18 @@ fn each_key_is_taken_without_effect_or_refused() {
         ),
         (
             "listeners.tcp.1 = 1\nlisteners.tcp.2 = 2",
-            "refused: Troika has one port",
+            "taken as listeners.further_of",
         ),
+        (
+            "management.tcp.port = 1\nlisteners.tcp.1 = ::1:5672",
+            "taken with a change: the ports of the plugins have this address",
+        ),
+        (
+            "stomp.max_connections = 1",
+            "taken as listeners.connections_of",
+        ),
+        ("log.exchange = true", "refused, and left out"),
+        ("log.exchange.level = info", "without effect"),
         ("ssl_options.password = x", "taken as tls.key_password"),
         ("ssl_options.verify = verify_peer", "refused: it needs"),
         ("default_user = a\ndefault_permissions.read = (a", "refused"),

@@ -3,15 +3,21 @@
 //! Most names are those of that file, with the names of nested lists joined by dots. As in RabbitMQ, a setting replaces
 //! all that earlier sources have for it.
 
+mod ciphers;
+pub(super) mod external_term;
 mod ldap;
 pub(super) mod oauth;
+pub(super) mod shovels;
+mod strays;
 pub(crate) mod terms;
 
 use std::net::Ipv6Addr;
 use std::path::Path;
 
+use super::encrypted::{DECODER, EntryDecoder};
 use super::sources::{ConfLine, LineSyntax};
 use crate::ConfigError;
+use crate::foreign::KeyOutcome;
 use terms::{ConfigTerm, ErlangValue};
 
 /// Each line repeats its key, so a longer one is cut.
@@ -38,7 +44,7 @@ const APPLICATIONS: [(&str, &str); 13] = [
 
 /// Keys that `rabbitmq.conf` spells differently.
 #[rustfmt::skip]
-const RENAMED: [(&str, &str); 42] = [
+const RENAMED: &[(&str, &str)] = &[
     ("tcp_listeners", "listeners.tcp"),
     ("ssl_listeners", "listeners.ssl"),
     ("disk_free_limit.mem_relative", "disk_free_limit.relative"),
@@ -53,6 +59,7 @@ const RENAMED: [(&str, &str); 42] = [
     ("management.ssl.cowboy_opts", "management.ssl"),
     ("management.listener.cowboy_opts", "management.listener.server"),
     ("management.cors_allow_origins", "management.cors.allow_origins"),
+    ("management.cors_max_age", "management.cors.max_age"),
     ("management.content_security_policy", "management.csp.policy"),
     ("management.strict_transport_security", "management.hsts.policy"),
     ("management.max_http_body_size", "management.http.max_body_size"),
@@ -79,6 +86,10 @@ const RENAMED: [(&str, &str); 42] = [
     ("num_tcp_acceptors", "num_acceptors.tcp"),
     ("num_ssl_acceptors", "num_acceptors.ssl"),
     ("stomp.num_ssl_acceptors", "stomp.num_acceptors.ssl"),
+    ("web_stomp.num_ssl_acceptors", "web_stomp.num_acceptors.ssl"),
+    ("web_mqtt.num_ssl_acceptors", "web_mqtt.num_acceptors.ssl"),
+    ("permit_deprecated_features", "deprecated_features.permit"),
+    ("quorum_relaxed_checks_on_redeclaration", "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration"),
     ("kernel.inet_dist_use_interface", "distribution.listener.interface"),
     ("kernel.net_ticktime", "net_ticktime"),
 ];
@@ -103,9 +114,14 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Vec<ConfLine>, ConfigErro
         message: format!("line {line}: expected {expected}"),
     };
     let mut lines = Vec::new();
-    let Some(file) = terms::parse(text).map_err(wrong)? else {
+    let Some(mut file) = terms::parse(text).map_err(wrong)? else {
         return Ok(lines);
     };
+    if let Some(setting) = file.get("rabbit").and_then(|it| it.get(DECODER)) {
+        let mut options = Vec::new();
+        add_setting("rabbit", DECODER, setting, &|_| String::new(), &mut options);
+        EntryDecoder::of(&options).decrypt_within(&mut file);
+    }
     for application in pairs(&file).map_err(wrong)? {
         for (name, term) in pairs(application.1).map_err(wrong)? {
             let place = &|line: usize| format!("{}:{line}", path.display());
@@ -197,8 +213,17 @@ fn add_setting(
     let key = renamed(known.map_or(format!("{plugin}.{name}"), |(_, start)| {
         format!("{start}{name}")
     }));
-    let mut found = Vec::new();
+    let (mut found, mut outcomes) = (Vec::new(), Vec::new());
     match known {
+        _ if key == shovels::KEY && term.items().is_some_and(|it| !it.is_empty()) => {
+            for item in term.items().unwrap_or_default() {
+                let (name, shovel) = item.pair().unwrap_or(("", item));
+                let definition = shovels::definition(shovel);
+                outcomes.push(definition.clone().err().map(KeyOutcome::Omitted));
+                found.push((renamed(format!("{key}.{name}")), item.line, definition.ok()));
+            }
+        }
+        _ if key == shovels::KEY => flatten(&key, term, &mut found),
         _ if is_of_ldap => ldap::flatten(&key, term, &mut found),
         _ if oauth::has(&key) => oauth::flatten(&key, term, &mut found),
         // `{Nodes, disc}`, or only the list.
@@ -211,12 +236,18 @@ fn add_setting(
     let mut replaces = oauth::replaced_by(&key).unwrap_or_else(|| vec![key]);
     // The listed nodes are no part of that setting.
     replaces.retain(|key| key != "cluster_formation");
+    let (is_harmless, mut outcomes) = (
+        strays::is_no_safeguard(application, name),
+        outcomes.into_iter(),
+    );
     lines.extend(found.into_iter().map(|(key, line, value)| ConfLine {
         place: place(line),
         key,
+        outcome: outcomes.next().flatten(),
         syntax: LineSyntax::Erlang {
             replaces: std::mem::take(&mut replaces),
             is_plain: value.is_some(),
+            is_harmless,
         },
         value: value.unwrap_or_default(),
     }));
@@ -226,6 +257,9 @@ fn add_setting(
 type FlatSetting = (String, usize, Option<String>);
 
 fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
+    if key.ends_with(".ciphers") {
+        return ciphers::flatten(key, term, found);
+    }
     let mut add =
         |rest: &str, value: Option<String>| found.push((format!("{key}{rest}"), term.line, value));
     let text = |text: &str| Some(text.to_owned());
@@ -235,6 +269,9 @@ fn flatten(key: &str, term: &ConfigTerm, found: &mut Vec<FlatSetting>) {
                 add(".authn", text(login));
                 add(".authz", rights.backend());
             }
+            // The first part makes the limit one of the channel, which RabbitMQ 4 has given up.
+            ("default_consumer_prefetch", Some(("false", count))) => add("", count.scalar()),
+            ("default_consumer_prefetch", Some((_, count))) => add(".global", count.scalar()),
             (_, Some((name, inner))) if key != "cluster_partition_handling" => {
                 flatten(&renamed(format!("{key}.{name}")), inner, found);
             }
@@ -310,8 +347,16 @@ impl ConfigTerm {
         }
     }
 
+    /// The first value with this name in a list of pairs.
+    fn get(&self, name: &str) -> Option<&ConfigTerm> {
+        let mut pairs = self.items()?.iter().filter_map(ConfigTerm::pair);
+        pairs
+            .find(|(known, _)| *known == name)
+            .map(|(_, value)| value)
+    }
+
     /// `{name, value}`
-    fn pair(&self) -> Option<(&str, &ConfigTerm)> {
+    pub(super) fn pair(&self) -> Option<(&str, &ConfigTerm)> {
         match self.fields() {
             [
                 ConfigTerm {
@@ -325,7 +370,7 @@ impl ConfigTerm {
     }
 
     /// An atom, a text, or an IP address as a tuple.
-    fn scalar(&self) -> Option<String> {
+    pub(super) fn scalar(&self) -> Option<String> {
         if let ErlangValue::Atom(text) | ErlangValue::Text(text) = &self.value {
             return Some(text.clone());
         }

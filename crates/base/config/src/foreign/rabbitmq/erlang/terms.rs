@@ -1,7 +1,7 @@
 //! Erlang's terms, as far as configuration files use them.
 
 /// Of lists and tuples inside each other.
-const DEPTH_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ConfigTerm {

@@ -5,7 +5,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::plugin_ports::BIND_OF;
 use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number};
+use crate::FurtherPort;
 use crate::keys::plain_value;
 
 /// The plain listeners of clients that are always open.
@@ -56,7 +58,10 @@ impl<'a> ConfTranslator<'a> {
             .get(ours)
             .is_some_and(|known| *known != port)
         {
-            return Err("Troika has one port for AMQP, and one for AMQP over TLS".into());
+            let port = port.as_integer().and_then(|it| it.try_into().ok());
+            let port = port.ok_or("it must be a port, or an address with a port")?;
+            let host = address.as_deref().map(str::parse).transpose()?;
+            return self.add_further_port(ours, &FurtherPort { host, port }, line);
         }
         let taken = self.set(ours, port, line)?;
         let Some(address) = address else {
@@ -70,12 +75,43 @@ impl<'a> ConfTranslator<'a> {
         if self.listed.insert((ours, address.clone())) {
             named.hosts.push(address.clone());
         }
+        if !is_everywhere(&address) {
+            self.bound.insert(ours);
+            if !self.around.is_image && self.has_plugin_port_without_address() {
+                return Ok(KeyOutcome::Changed(format!(
+                    "the ports of the plugins have this address, too, unless they name one; see {BIND_OF}"
+                )));
+            }
+        }
         Ok(KeyOutcome::Taken(
             match self.around.is_image && !is_everywhere(&address) {
                 true => format!("{ours}, and listeners.bind_of for the ports of clients"),
                 false => format!("{ours}, and listeners.bind for all ports"),
             },
         ))
+    }
+
+    /// RabbitMQ listens there at all addresses, whatever address AMQP has.
+    fn has_plugin_port_without_address(&self) -> bool {
+        let lacks_ip = |port: &str| {
+            self.has_keys(&format!("{port}.port")) && !self.has_keys(&format!("{port}.ip"))
+        };
+        let has_bare_port = |list: &str| {
+            self.values(list)
+                .next()
+                .is_some_and(|it| it.parse::<u16>().is_ok())
+        };
+        [
+            "management.tcp",
+            "management.listener",
+            "management.ssl",
+            "prometheus.tcp",
+        ]
+        .into_iter()
+        .any(lacks_ip)
+            || ["stomp.listeners.", "mqtt.listeners.", "stream.listeners."]
+                .into_iter()
+                .any(has_bare_port)
     }
 
     /// Must be called after all lines.
@@ -191,9 +227,10 @@ impl<'a> ConfTranslator<'a> {
         }
         self.add("listeners.proxy_protocol", "amqp", line)?;
         self.add("listeners.proxy_protocol", "amqps", line)?;
-        let ours =
-            "listeners.proxy_protocol; name the networks of the proxies in listeners.proxies";
-        Ok(KeyOutcome::Taken(ours.into()))
+        Ok(KeyOutcome::Changed(
+            "only a proxy on this machine may connect, until you name the networks of the proxies in listeners.proxies"
+                .into(),
+        ))
     }
 
     pub(super) fn take_connections_max(

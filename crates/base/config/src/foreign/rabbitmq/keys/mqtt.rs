@@ -185,7 +185,7 @@ impl<'a> ConfTranslator<'a> {
         {
             self.closed_ports.insert(WEB, line);
         }
-        let is_bound = self.listed.iter().any(|(key, _)| *key == MQTT);
+        let is_bound = self.bound.contains(MQTT);
         if let Some(line) = self.first_line("mqtt.listeners.tcp").filter(|_| is_bound) {
             let others = [
                 (

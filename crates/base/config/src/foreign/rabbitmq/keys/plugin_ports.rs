@@ -10,6 +10,7 @@ use super::{
 use crate::{FurtherPort, ListenHost, ListenerName};
 
 pub(super) const BIND_OF: &str = "listeners.bind_of";
+const FURTHER_OF: &str = "listeners.further_of";
 
 impl<'a> ConfTranslator<'a> {
     /// The value is a port, an address with a port, or `none`.
@@ -43,31 +44,60 @@ impl<'a> ConfTranslator<'a> {
             .get(ours)
             .and_then(|known| known.as_integer())
         {
-            Some(known) if known != i64::from(port) => match FurtherPort::key_for(ours) {
-                Some(key) => {
-                    // As for the first port, only `listeners.bind` opens it to all addresses.
-                    let ip = ip.and_then(|ip| ip.parse::<IpAddr>().ok());
-                    let host = ip
-                        .filter(|ip| !ip.is_unspecified())
-                        .map(ListenHost::Address);
-                    let is_narrowed =
-                        host.is_none() && self.listed.iter().any(|(bound, _)| *bound == ours);
-                    let taken = self.add(key, &FurtherPort { host, port }.to_string(), line)?;
-                    let narrowed = || {
-                        KeyOutcome::Changed(format!(
-                            "it has the address of {ours}; {key} gives it another"
-                        ))
-                    };
-                    Ok(if is_narrowed { narrowed() } else { taken })
-                }
-                None => without_effect("Troika has one port for this listener"),
-            },
+            Some(known) if known != i64::from(port) && line.key.contains(".listeners.") => {
+                // As for the first port, only `listeners.bind` opens it to all addresses.
+                let ip = ip.and_then(|ip| ip.parse::<IpAddr>().ok());
+                let host = ip
+                    .filter(|ip| !ip.is_unspecified())
+                    .map(ListenHost::Address);
+                self.add_further_port(ours, &FurtherPort { host, port }, line)
+            }
+            Some(known) if known != i64::from(port) => {
+                without_effect("Troika has one port for this listener")
+            }
             Some(_) | None => {
                 if let Some(ip) = ip {
                     self.bind_plugin(ours, &ip, line)?;
                 }
                 self.set(ours, i64::from(port), line)
             }
+        }
+    }
+
+    /// Adds a port to a listener that has one already.
+    pub(super) fn add_further_port(
+        &mut self,
+        ours: &'static str,
+        further: &FurtherPort,
+        line: &ConfLine,
+    ) -> KeyResult {
+        let (name, text) = (ours.trim_start_matches("listeners."), further.to_string());
+        let key = FurtherPort::key_for(ours).unwrap_or(FURTHER_OF);
+        if key != FURTHER_OF {
+            self.add(key, &text, line)?;
+        } else if self.listed.insert((key, format!("{name} {text}"))) {
+            self.push_entry(key, name, &text, line);
+        }
+        let is_narrowed = further.host.is_none() && self.bound.contains(ours);
+        Ok(if is_narrowed {
+            KeyOutcome::Changed(format!(
+                "it has the address of {ours}; {key} gives it another"
+            ))
+        } else {
+            KeyOutcome::Taken(key.into())
+        })
+    }
+
+    /// Adds a text to the list of one listener in a table.
+    fn push_entry(&mut self, key: &'static str, listener: &str, text: &str, line: &ConfLine) {
+        if self.translation.get(key).is_none() {
+            self.translation.set(key, Table::new().into(), &line.place);
+        }
+        let mut settings = self.translation.settings.iter_mut();
+        if let Some((_, Value::Table(table), _)) = settings.find(|(known, ..)| *known == key)
+            && let Value::Array(texts) = table.entry(listener).or_insert(Value::Array(Vec::new()))
+        {
+            texts.push(text.into());
         }
     }
 
@@ -124,17 +154,9 @@ impl<'a> ConfTranslator<'a> {
             Ok(ip) if ip.is_unspecified() => return Ok(KeyOutcome::Taken("listeners.bind".into())),
             Ok(_) => {}
         }
-        if self.translation.get(BIND_OF).is_none() {
-            self.translation
-                .set(BIND_OF, Table::new().into(), &line.place);
-        }
-        let mut settings = self.translation.settings.iter_mut();
-        if let Some((_, Value::Table(table), _)) = settings.find(|(key, ..)| *key == BIND_OF)
-            && let Value::Array(hosts) = (table.entry(ours.trim_start_matches("listeners.")))
-                .or_insert(Value::Array(Vec::new()))
-            && self.listed.insert((ours, ip.to_owned()))
-        {
-            hosts.push(ip.into());
+        self.bound.insert(ours);
+        if self.listed.insert((ours, ip.to_owned())) {
+            self.push_entry(BIND_OF, ours.trim_start_matches("listeners."), ip, line);
         }
         Ok(KeyOutcome::Taken(BIND_OF.into()))
     }

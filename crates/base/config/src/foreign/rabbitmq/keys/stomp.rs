@@ -78,7 +78,7 @@ impl ConfTranslator<'_> {
     /// The default ports for STOMP that RabbitMQ does not have must not be a way around an address in the file. Must
     /// be called after all lines.
     pub(super) fn restrict_other_stomp_ports(&mut self) {
-        let is_bound = |ours: &str| self.listed.iter().any(|(key, _)| *key == ours);
+        let is_bound = |ours: &str| self.bound.contains(ours);
         let has_stomps = self.translation.get("listeners.stomps").is_some();
         let others = [
             ("stomp_ws", PLAIN.into_iter().any(is_bound)),
@@ -135,7 +135,7 @@ mod tests {
         for (text, expected) in [
             (
                 "stomp.listeners.tcp.1 = 7\nstomp.listeners.tcp.2 = 8",
-                "stomp = 7",
+                "further_of = { stomp = [\"8\"] }",
             ),
             ("stomp.listeners.tcp.1 = 0.0.0.0:7", "stomp = 7"),
             ("stomp.listeners.tcp.1 = localhost:7", "stomp = false"),

@@ -63,7 +63,7 @@ impl ConfTranslator<'_> {
 
     /// The default port for TLS must not be a way around the address of the plain one.
     pub(super) fn finish_streams(&mut self) {
-        let is_bound = self.listed.iter().any(|(key, _)| *key == PLAIN);
+        let is_bound = self.bound.contains(PLAIN);
         if let Some(line) = self.first_line("stream.listeners.tcp")
             && is_bound
             && self.has_certificate()

@@ -109,6 +109,11 @@ impl<'a> ConfTranslator<'a> {
             ("dh" | "dhfile", _) => as_it_is("Troika exchanges keys with elliptic curves only"),
             ("honor_cipher_order", _) => as_it_is("the order of the listed ciphers counts, and all are strong"),
             ("honor_ecc_order", _) => as_it_is("Troika has only strong curves"),
+            ("beast_mitigation" | "padding_check", _) => as_it_is("Troika has no cipher in CBC mode"),
+            ("server_name_indication", _) => as_it_is("only a client sends a name"),
+            ("eccs" | "signature_algs" | "supported_groups", _) => {
+                omitted("Troika has a fixed set of strong curves and signatures")
+            }
             ("psk_identity", _) => omitted("Troika lets no client in with a pre-shared key"),
             _ => Ok(ignored::outcome(&line.key)),
         }
