@@ -397,6 +397,11 @@ pub fn line(command: &OpenwireCommand<'_>) -> String {
                 info.broker_name.clone().unwrap_or_default()
             )
         }
+        OpenwireCommand::ConsumerControl(control) => {
+            let consumer = control.consumer_id.as_ref().expect("always set").value;
+            let close = if control.close { " close" } else { "" };
+            format!("ConsumerControl {consumer} {}{close}", control.prefetch)
+        }
         OpenwireCommand::Response(response) => format!("Response {}", response.correlation_id),
         OpenwireCommand::ExceptionResponse(response) => {
             format!(

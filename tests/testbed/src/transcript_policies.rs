@@ -4,8 +4,8 @@ use gateway::access::Action;
 use gateway::guard::{AuthorizationEntry, AuthorizedPlaces};
 use jms::ActivemqSettings;
 use jms::policy::{
-    DeadLetterPolicy, DeadLetterQueues, DestinationPolicy, OptionalAdvisories, PendingLimit,
-    RecoveryPolicy,
+    DeadLetterPolicy, DeadLetterQueues, DestinationPolicy, DispatchPolicy, OptionalAdvisories,
+    PendingLimit, RecoveryPolicy, SlowAckPolicy,
 };
 
 use crate::transcript_words::{TranscriptWords, duration};
@@ -103,6 +103,19 @@ fn policy(words: &mut TranscriptWords<'_>) -> DestinationPolicy {
             fast_producer: words.has("advise-fast"),
             full: words.has("advise-full"),
             with_body: words.has("with-body"),
+        },
+        dispatch: DispatchPolicy {
+            queue_prefetch: words.numbered("prefetch"),
+            browser_prefetch: words.numbered("browser-prefetch"),
+            topic_prefetch: words.numbered("topic-prefetch"),
+            durable_prefetch: words.numbered("durable-prefetch"),
+            has_fixed_window: words.has("fixed-window"),
+            ignores_priority: words.has("no-priority"),
+            has_strict_order: words.has("strict-order"),
+            slow_ack: words.value("slow-ack").map(|time| SlowAckPolicy {
+                timeout_ms: duration(time),
+                closes_connection: words.has("closing"),
+            }),
         },
     }
 }

@@ -23,7 +23,7 @@ impl MessageSender<'_> {
     }
 
     /// `None` for an outside user with the name of a stored one: consumers could not tell them apart.
-    fn own_user_id(&self, users: &Topology) -> Option<&str> {
+    pub fn own_user_id(&self, users: &Topology) -> Option<&str> {
         let name = self.0.name();
         (self.0.kind != UserKind::Outside || users.user(name).is_none()).then_some(name)
     }

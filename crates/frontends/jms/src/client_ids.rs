@@ -18,6 +18,11 @@ impl ClientIds {
         self.connections.get(connection).copied()
     }
 
+    /// The session that uses a client id.
+    pub fn holder(&self, client: &[u8]) -> Option<SessionId> {
+        self.clients.get(client).map(|(session, _)| *session)
+    }
+
     /// The address of the connection that uses a client id.
     pub fn address(&self, client: &[u8]) -> Option<SocketAddr> {
         self.clients.get(client).map(|(_, address)| *address)

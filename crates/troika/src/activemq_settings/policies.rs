@@ -4,8 +4,8 @@ use config::activemq::{
     ActivemqConfig, DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig,
 };
 use jms::policy::{
-    DeadLetterPolicy, DeadLetterQueues, DestinationPolicies, DestinationPolicy, OptionalAdvisories,
-    PendingLimit, RecoveryPolicy,
+    DeadLetterPolicy, DeadLetterQueues, DestinationPolicies, DestinationPolicy, DispatchPolicy,
+    OptionalAdvisories, PendingLimit, RecoveryPolicy, SlowAckPolicy,
 };
 
 pub(super) fn policies(config: &ActivemqConfig) -> DestinationPolicies {
@@ -77,6 +77,19 @@ fn policy(entry: &PolicyEntryConfig, config: &ActivemqConfig) -> DestinationPoli
             fast_producer: is_on(entry.advisory_for_fast_producers),
             full: is_on(entry.advisory_when_full),
             with_body: is_on(entry.include_body_for_advisory),
+        },
+        dispatch: DispatchPolicy {
+            queue_prefetch: entry.queue_prefetch,
+            browser_prefetch: entry.queue_browser_prefetch,
+            topic_prefetch: entry.topic_prefetch,
+            durable_prefetch: entry.durable_topic_prefetch,
+            has_fixed_window: entry.use_prefetch_extension == Some(false),
+            ignores_priority: entry.use_consumer_priority == Some(false),
+            has_strict_order: is_on(entry.strict_order_dispatch),
+            slow_ack: positive(entry.slow_ack_timeout).map(|timeout_ms| SlowAckPolicy {
+                timeout_ms,
+                closes_connection: is_on(entry.slow_ack_closes_connection),
+            }),
         },
     }
 }

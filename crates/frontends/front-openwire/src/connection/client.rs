@@ -12,6 +12,7 @@ use gateway::guard::Rights;
 use gateway::sender::MessageSender;
 use jms::JmsRights;
 use openwire::{ConnectionId, ConnectionInfo, ExceptionClass, JavaString};
+use settings::OpenwireConfig;
 
 use crate::limits::NAME_SHOWN_MAX;
 use crate::network::BridgeOptions;
@@ -71,6 +72,7 @@ impl OpenwireClientInfo {
     pub fn log_in(
         &mut self,
         info: &ConnectionInfo,
+        config: &OpenwireConfig,
         cx: &Context<'_>,
     ) -> Result<Option<User>, OpenwireError> {
         let text = |text: &Option<JavaString>| {
@@ -79,7 +81,7 @@ impl OpenwireClientInfo {
                 .unwrap_or_default()
         };
         let (name, password) = (text(&info.user_name), text(&info.password));
-        let verified = self.verified_user(info, cx);
+        let verified = self.verified_user(info, config, cx);
         let credentials = match verified.as_deref() {
             Some(name) => Credentials::Verified { name },
             None if name.is_empty() && password.is_empty() => Credentials::Missing,
@@ -156,11 +158,19 @@ impl OpenwireClientInfo {
     }
 
     /// The user of a client that needs no password. A TLS certificate counts if the client sends no
-    /// credentials and its user exists.
-    fn verified_user(&self, info: &ConnectionInfo, cx: &Context<'_>) -> Option<Arc<str>> {
+    /// credentials and its user exists, or always with `openwire.certificate_only`.
+    fn verified_user(
+        &self,
+        info: &ConnectionInfo,
+        config: &OpenwireConfig,
+        cx: &Context<'_>,
+    ) -> Option<Arc<str>> {
         let mut credentials = [&info.user_name, &info.password].into_iter().flatten();
         let has_credentials = credentials.any(|text| !text.is_empty());
         match cx.connections.tls_identity(self.session) {
+            TlsIdentity::User(name) if config.certificate_only => Some(name),
+            // No user has this name.
+            TlsIdentity::Unknown if config.certificate_only => Some("".into()),
             TlsIdentity::User(name) if !has_credentials => cx.may_know_user(&name).then_some(name),
             TlsIdentity::User(_) | TlsIdentity::Plain | TlsIdentity::Unknown => None,
         }

@@ -12,6 +12,7 @@ use super::OpenwireConnection;
 use super::client::OpenwireClientInfo;
 use super::removal::remove_unregistered;
 use crate::consume::open::subscribing_error;
+use crate::consume::policy_prefetch::PolicyPrefetch;
 use crate::consume::requeue::LastDelivered;
 use crate::consume::subscription::remove_subscription;
 use crate::destination::manage::manage_destination;
@@ -240,7 +241,9 @@ impl OpenwireConnection {
             if control.close {
                 self.close_consumer(key, LastDelivered::Nothing, scope);
             } else if let Some(consumer) = self.consumers.get_mut(key) {
-                consumer.window.resize(control.prefetch);
+                let prefetch = PolicyPrefetch::of(&consumer.info, control.prefetch, scope);
+                prefetch.announce(&consumer.info, scope);
+                consumer.window.resize(prefetch.size);
                 self.consumers.touch(key);
             }
         }

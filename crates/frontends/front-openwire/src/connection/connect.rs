@@ -36,7 +36,8 @@ impl OpenwireConnection {
             let message = "No clientID specified for connection request";
             return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
         };
-        let Some(user) = scope.client.log_in(&info, scope.cx)? else {
+        let config = &scope.shared.settings.openwire;
+        let Some(user) = scope.client.log_in(&info, config, scope.cx)? else {
             scope.wire.waiting.add_barrier();
             return Ok(CommandProgress::Retry);
         };
@@ -62,6 +63,15 @@ impl OpenwireConnection {
                 let message = format!("Connection ID {} belongs to another user", id.value);
                 return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
             }
+            replace(old, scope);
+        }
+        if scope.connector().allow_link_stealing
+            && let Some(old) = scope.jms.client_ids.holder(client.as_bytes())
+            && scope
+                .others
+                .get(old)
+                .is_some_and(|it| it.client.is_user(user.id()))
+        {
             replace(old, scope);
         }
         if let Some(address) = scope.jms.client_ids.address(client.as_bytes()) {

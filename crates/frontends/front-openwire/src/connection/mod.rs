@@ -80,8 +80,14 @@ impl OpenwireConnection {
         }
         // Silence does not count while reading is paused; an alarm may last long.
         let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
-        if self.blocked_sends.is_read_paused() || is_stomp_paused || scope.client.awaits_login {
+        let is_paused =
+            self.blocked_sends.is_read_paused() || is_stomp_paused || scope.client.awaits_login;
+        if is_paused {
             scope.wire.liveness.count_input(scope.cx);
+        }
+        self.end_slow_consumers(!is_paused && !scope.wire.waiting.is_blocked(), scope);
+        if scope.wire.lifecycle.is_closing() {
+            return;
         }
         let has_unsent = scope.cx.connections.unsent(scope.session) > 0;
         let is_reading = !scope.wire.waiting.is_blocked() && !has_unsent;

@@ -56,6 +56,9 @@ impl OpenwireConsumers {
             scope.settle_then_respond(ack.base);
             return Ok(CommandProgress::Done);
         };
+        if let Some(watch) = &mut consumer.ack_watch {
+            watch.acknowledged();
+        }
         let count = u32::try_from(ack.message_count).unwrap_or(0);
         if !consumer.dispatched.is_tracked() {
             let acknowledged = acknowledge_count(consumer, kind, count);

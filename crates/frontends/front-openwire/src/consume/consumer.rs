@@ -10,6 +10,7 @@ use declarations::activemq::error::OpenwireError;
 use jms::ConsumerKey;
 use openwire::{BaseCommand, ConsumerId, ConsumerInfo};
 
+use super::ack_watch::AckWatch;
 use super::attachments::QueueAttachments;
 use super::dispatched::{Dispatched, DispatchedMessages};
 use super::window::PrefetchWindow;
@@ -34,6 +35,8 @@ pub(crate) struct OpenwireConsumer {
     pub advisories: ConsumerAdvisories,
     /// The client was told that a limit keeps the consumer from a new queue.
     pub has_missed_queue: bool,
+    /// Set if its policy ends slow consumers.
+    pub ack_watch: Option<Box<AckWatch>>,
     pub _claim: ShareClaim,
 }
 

@@ -47,17 +47,19 @@ impl OpenwireConsumers {
             AttachmentSource::Topic { .. } => None,
         };
         let mut exclusivity = consumer.exclusivity();
-        let policies = &scope.jms.settings.policies;
+        let mut priority = i32::from(consumer.info.priority);
         if let AttachmentSource::Queue(queue) = &source
             && !consumer.info.browser
-            && policies
-                .named(queue.kind, &queue.physical_name.to_str())
-                .is_exclusive
         {
-            consumer.has_exclusive_queue = true;
-            exclusivity = consumer.single_active();
+            let policies = &scope.jms.settings.policies;
+            let policy = policies.named(queue.kind, &queue.physical_name.to_str());
+            if policy.is_exclusive {
+                consumer.has_exclusive_queue = true;
+                exclusivity = consumer.single_active();
+            } else if !consumer.info.exclusive {
+                priority = policy.dispatch.priority(consumer.info.priority, attached);
+            }
         }
-        let priority = i32::from(consumer.info.priority);
         if let Some(opening) = &mut consumer.opening {
             opening.add_attachment();
         }

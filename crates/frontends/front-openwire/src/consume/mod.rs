@@ -2,6 +2,7 @@
 
 mod abandoned;
 pub(crate) mod ack_range;
+mod ack_watch;
 mod acknowledge;
 pub(crate) mod attachments;
 pub(crate) mod consumer;
@@ -13,6 +14,7 @@ mod earlier_copies;
 mod hidden_topics;
 mod large_content;
 pub(crate) mod open;
+pub(crate) mod policy_prefetch;
 mod pull;
 pub(crate) mod requeue;
 pub(crate) mod subscription;

@@ -12,14 +12,16 @@ use broker::topology::Pattern;
 use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::{DestinationName, pattern, split_composite};
 use declarations::activemq::error::{OpenwireError, RefusedOperation};
-use jms::{ConsumerKey, ConsumerSources, apply_options, consumer_filter};
+use jms::{Advisory, ConsumerKey, ConsumerSources, apply_options, consumer_filter};
 use openwire::{ConsumerId, ConsumerInfo, DestinationKind};
 
+use super::ack_watch::AckWatch;
 use super::attachments::{AttachmentSource, QueueAttachments};
 use super::consumer::{OpenwireConsumer, PendingConsumer};
 use super::consumers::OpenwireConsumers;
 use super::dispatched::DispatchedMessages;
 use super::earlier_copies::EarlierCopies;
+use super::policy_prefetch::PolicyPrefetch;
 use super::requeue::LastDelivered;
 use super::window::PrefetchWindow;
 use crate::advisory::announced;
@@ -38,6 +40,7 @@ struct FoundSources {
     queues: Vec<(QueueId, DestinationName)>,
     subscribed: Option<(QueueId, AckMode)>,
     claim: ShareClaim,
+    prefetch: PolicyPrefetch,
 }
 
 impl OpenwireConsumers {
@@ -59,13 +62,15 @@ impl OpenwireConsumers {
         let destination = info.destination.as_ref().ok_or_else(no_destination)?;
         let (places, options) = split_composite(destination)?;
         apply_options(&options, &mut info);
+        let prefetch = PolicyPrefetch::of(&info, info.prefetch_size, scope);
+        info.prefetch_size = prefetch.size;
         let filter = consumer_filter(
             &scope.client.connection_id().value.to_str(),
             &info,
             scope.cx.topology.work(),
         )?;
         (scope.jms).authorize_consumer(&places, scope.client.rights(), scope.cx)?;
-        let wanted = ConsumerSources::by_kind(places);
+        let mut wanted = ConsumerSources::by_kind(places);
         let is_durable = info.subscription_name.is_some();
         if is_durable {
             // A bridge identifies the subscription by it. Old clients send none.
@@ -79,6 +84,11 @@ impl OpenwireConsumers {
             return Err(OpenwireError::jms(format!(
                 "Cannot create a durable subscription for {what}"
             )));
+        }
+        // Clients send to a temporary destination only while they know of it, and bridges need all advisories.
+        if !scope.shared.settings.openwire.advisory_support && scope.wire.network.is_none() {
+            let is_needed = |place: &DestinationName| Advisory::is_temporaries_topic(&place.name);
+            wanted.advisories.retain(is_needed);
         }
         for place in &wanted.queues {
             let (session, rights) = (scope.session, scope.client.rights());
@@ -129,6 +139,7 @@ impl OpenwireConsumers {
             queues,
             subscribed,
             claim,
+            prefetch,
         };
         self.attach_consumer(id, info, filter, wanted, found, sessions, forwarder, scope)?;
         Ok(CommandProgress::Done)
@@ -161,8 +172,16 @@ impl OpenwireConsumers {
             true => QueueAttachments::browsed_in_turn(),
             false => QueueAttachments::new(followed.collect(), wanted.shares_window()),
         };
+        found.prefetch.announce(&info, scope);
+        let policy = found.prefetch.policy;
+        let slow_ack = policy.slow_ack.filter(|_| !info.browser);
+        let window = if policy.has_fixed_window {
+            PrefetchWindow::fixed(info.prefetch_size)
+        } else {
+            PrefetchWindow::new(info.prefetch_size)
+        };
         let consumer = OpenwireConsumer {
-            window: PrefetchWindow::new(info.prefetch_size),
+            window,
             dispatched: DispatchedMessages::new(holds && !info.browser, earlier),
             receives_advisories: !wanted.advisories.is_empty(),
             id,
@@ -175,6 +194,7 @@ impl OpenwireConsumers {
             has_exclusive_queue: false,
             advisories: ConsumerAdvisories::default(),
             has_missed_queue: false,
+            ack_watch: slow_ack.map(|it| Box::new(AckWatch::start(it, scope))),
             _claim: found.claim,
         };
         let mode = consumer.queue_ack_mode();

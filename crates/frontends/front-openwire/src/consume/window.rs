@@ -14,6 +14,8 @@ pub(crate) struct PrefetchWindow {
     prefetch: u32,
     /// Messages delivered to the application but not acknowledged extend the window.
     extension: u32,
+    /// A destination policy forbids the extension.
+    is_fixed: bool,
     /// The time limits of waiting pulls. When one expires, it is answered without a message.
     pulls: VecDeque<Option<SteadyTime>>,
 }
@@ -23,7 +25,16 @@ impl PrefetchWindow {
         PrefetchWindow {
             prefetch: clamp(prefetch),
             extension: 0,
+            is_fixed: false,
             pulls: VecDeque::new(),
+        }
+    }
+
+    /// A window that [`PrefetchWindow::extend`] does not change.
+    pub fn fixed(prefetch: i32) -> PrefetchWindow {
+        PrefetchWindow {
+            is_fixed: true,
+            ..PrefetchWindow::new(prefetch)
         }
     }
 
@@ -37,7 +48,7 @@ impl PrefetchWindow {
 
     /// Has no effect for consumers that pull.
     pub fn extend(&mut self, count: u32) {
-        if self.prefetch > 0 {
+        if self.prefetch > 0 && !self.is_fixed {
             let room = UNACKNOWLEDGED_MAX.saturating_sub(self.prefetch);
             self.extension = self.extension.saturating_add(count).min(room);
         }

@@ -22,6 +22,14 @@ impl OpenwireClientInfo {
         }
     }
 
+    /// Names the sender of a message that names none. Over HTTP, an operator may be moving a stored message.
+    pub(crate) fn populate_user_id(&self, message: &mut Message<'_>, cx: &Context<'_>) {
+        if message.user_id.is_none() && cx.connections.local_user(self.session).is_none() {
+            let sender = self.as_sender();
+            message.user_id = sender.own_user_id(cx.topology).map(Into::into);
+        }
+    }
+
     fn correct_origin(
         &self,
         message: &mut Message<'_>,

@@ -38,6 +38,9 @@ impl OpenwireSessions {
         }
         let is_broker = scope.wire.network.is_some();
         scope.client.correct_claims(message, is_broker, scope.cx);
+        if scope.shared.settings.openwire.populate_user_id && !is_broker {
+            scope.client.populate_user_id(message, scope.cx);
+        }
         let plugins = &scope.jms.settings.plugins;
         if (plugins.statistics || plugins.forces_persistence || plugins.time_stamping.is_some())
             && let Some(progress) = self.apply_plugins(message, transactions, consumers, scope)?

@@ -33,10 +33,14 @@ impl StompConnection {
                 "Invalid Protocol version[{accepted}], supported versions are: [1.2, 1.1, 1.0]"
             ))
         })?;
-        let asked = frame.header("heart-beat").unwrap_or("0,0");
-        let beats = StompHeartBeats::parse(asked)
-            .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?
-            .answer(HEART_BEAT_MS_MIN);
+        let connector = scope.connector();
+        let [sends_ms, wants_ms] = connector.default_heart_beat.map(u64::from);
+        let asked = match frame.header("heart-beat") {
+            Some(asked) => StompHeartBeats::parse(asked)
+                .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?,
+            None => StompHeartBeats { sends_ms, wants_ms },
+        };
+        let beats = asked.answer(HEART_BEAT_MS_MIN);
         check_host(frame.header("host"), scope.cx)?;
         if self.id.is_empty() {
             self.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
@@ -58,7 +62,9 @@ impl StompConnection {
         (self.decoder.version, scope.wire.stomp().version) = (version, version);
         self.decoder.limits.log_in(settings.accepted_frame_bytes());
         // Both sides get as much time again for the network.
-        let (interval_ms, silence_ms) = (beats.sends_ms / 2, beats.wants_ms.saturating_mul(2));
+        let grace_percent = u64::from(connector.heart_beat_grace_percent);
+        let silence_ms = beats.wants_ms.saturating_mul(2 * grace_percent) / 100;
+        let interval_ms = beats.sends_ms / 2;
         scope.wire.keep_alive.silence_ms_max = silence_ms;
         let now = scope.cx.steady_now();
         scope.wire.liveness.start(now, interval_ms, silence_ms);

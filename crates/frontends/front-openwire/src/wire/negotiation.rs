@@ -6,6 +6,7 @@ use openwire::{
     BrokerInfo, ConnectionError, OpenwireCommand, ShutdownInfo, WireFormatInfo, WireFormatOptions,
     negotiate,
 };
+use settings::openwire::ConnectorConfig;
 
 use super::keep_alive::KeepAlive;
 use super::lifecycle::OpenwirePhase;
@@ -13,12 +14,32 @@ use super::scope::OpenwireScope;
 use crate::limits::HANDSHAKE_MS;
 
 impl OpenwireScope<'_, '_> {
+    /// The options of the port at which the peer has arrived.
+    pub fn connector(&self) -> ConnectorConfig {
+        if self.wire.is_dialled() {
+            return ConnectorConfig::default();
+        }
+        let port = self.client.peer().local.port();
+        self.shared.settings.openwire.connector(port)
+    }
+
+    fn own_options(&self) -> WireFormatOptions {
+        let connector = self.connector();
+        WireFormatOptions {
+            max_inactivity_duration: connector.max_inactivity_duration.into(),
+            max_inactivity_duration_initial_delay: connector
+                .max_inactivity_duration_initial_delay
+                .into(),
+            ..self.shared.options.clone()
+        }
+    }
+
     /// Sends the server's options and limits the time of the handshake.
     pub fn open(&mut self) {
         self.shared.sequence.restart(self.cx.now);
         self.wire.liveness.check_in(HANDSHAKE_MS, self.cx);
         if self.wire.stomp.is_none() {
-            let info = self.shared.options.to_info();
+            let info = self.own_options().to_info();
             self.send(&OpenwireCommand::WireFormatInfo(info));
         }
     }
@@ -32,7 +53,7 @@ impl OpenwireScope<'_, '_> {
             self.close_connection(CloseMode::AfterFlush);
             return;
         };
-        let agreed = negotiate(&self.shared.options, &theirs);
+        let agreed = negotiate(&self.own_options(), &theirs);
         self.wire.codec.negotiated(&agreed);
         self.wire.lifecycle.enter(OpenwirePhase::Connecting);
         let now = self.cx.steady_now();

@@ -1,5 +1,6 @@
 //! Tests of the front end, on the node of `testbed`. Most conversations are texts in `tests/transcripts`.
 
+mod connector_options;
 mod network_simulation;
 mod openwire_ack_ranges;
 mod openwire_captures;

@@ -6,7 +6,9 @@
 //! | memory limit, failing sends | `flow_control` |
 //! | recovery | `recovery_buffers` |
 //! | advisories | `advisory` |
+//! | prefetch, order of consumers, slow ones | the front end of OpenWire, with `dispatch` |
 
+mod dispatch;
 mod options;
 
 use declarations::activemq::destination::DestinationName;
@@ -16,6 +18,7 @@ use openwire::DestinationKind;
 
 use crate::limits::PENDING_MAX;
 use crate::settings::ActivemqSettings;
+pub use dispatch::{DispatchPolicy, SlowAckPolicy};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DestinationPolicies {
@@ -47,6 +50,7 @@ pub struct DestinationPolicy {
     pub recovery: Option<RecoveryPolicy>,
     pub dead_letters: DeadLetterPolicy,
     pub advisories: OptionalAdvisories,
+    pub dispatch: DispatchPolicy,
 }
 
 /// How many messages may wait for a non-durable subscriber beyond its window.

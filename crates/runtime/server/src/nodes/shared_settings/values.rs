@@ -1,7 +1,7 @@
 //! The shared settings that are not objects of the topology.
 
 use broker::topology::Topology;
-use config::activemq::ActivemqConfig;
+use config::activemq::{ActivemqConfig, PolicyEntryConfig};
 use config::{
     AccessConfig, BridgesConfig, PasswordRule, RetentionConfig, RocketmqConfig, ServerConfig,
 };
@@ -29,6 +29,10 @@ pub struct SharedValues {
     remoting_vhost: String,
     #[serde(default, skip_serializing_if = "ActivemqConfig::is_default")]
     activemq: ActivemqConfig,
+    /// The whole `activemq.policies`, if they have keys that a member of 0.5.0 cannot read. It skips this field, and
+    /// takes the entries without these keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    activemq_policies: Option<Vec<PolicyEntryConfig>>,
     #[serde(default, skip_serializing_if = "RocketmqConfig::is_default")]
     rocketmq: RocketmqConfig,
     #[serde(default, skip_serializing_if = "BridgesConfig::is_default")]
@@ -45,6 +49,8 @@ impl SharedValues {
     /// May compute a slow hash.
     pub(super) fn of_file(config: &ServerConfig, node: String) -> SharedValues {
         let anonymous = users::anonymous(config);
+        let whole = &config.activemq.policies;
+        let policies = Vec::from_iter(whole.iter().map(PolicyEntryConfig::without_dispatch));
         SharedValues {
             node,
             access: AccessConfig {
@@ -59,7 +65,11 @@ impl SharedValues {
             cluster_name: config.broker.cluster.clone(),
             openwire_vhost: config.listeners.openwire_vhost.clone(),
             remoting_vhost: config.listeners.remoting_vhost.clone(),
-            activemq: config.activemq.clone(),
+            activemq_policies: (policies != *whole).then(|| whole.clone()),
+            activemq: ActivemqConfig {
+                policies,
+                ..config.activemq.clone()
+            },
             rocketmq: config.rocketmq.clone(),
             bridges: config.bridges.clone(),
         }
@@ -77,10 +87,18 @@ impl SharedValues {
         config.broker.cluster = self.cluster_name.clone();
         config.listeners.openwire_vhost = self.openwire_vhost.clone();
         config.listeners.remoting_vhost = self.remoting_vhost.clone();
-        config.activemq = self.activemq.clone();
+        config.activemq = self.whole_activemq();
         config.rocketmq = self.rocketmq.clone();
         config.bridges = self.bridges.clone();
         config
+    }
+
+    fn whole_activemq(&self) -> ActivemqConfig {
+        let mut activemq = self.activemq.clone();
+        if let Some(whole) = &self.activemq_policies {
+            activemq.policies.clone_from(whole);
+        }
+        activemq
     }
 
     pub(crate) fn anonymous(&self) -> Anonymous {
@@ -96,7 +114,7 @@ impl SharedValues {
     }
 
     /// What front ends keep for a whole lead.
-    pub(super) fn of_frontends(&self) -> (Vec<&String>, &ActivemqConfig, &RocketmqConfig) {
+    pub(super) fn of_frontends(&self) -> (Vec<&String>, ActivemqConfig, &RocketmqConfig) {
         let names = [
             &self.broker_name,
             &self.cluster_name,
@@ -104,7 +122,7 @@ impl SharedValues {
             &self.remoting_vhost,
         ];
         let names = names.into_iter().chain(self.broker_groups.iter().skip(1));
-        (names.collect(), &self.activemq, &self.rocketmq)
+        (names.collect(), self.whole_activemq(), &self.rocketmq)
     }
 }
 
@@ -139,5 +157,16 @@ mod tests {
             assert_eq!(values.named_users.trust, file.trust());
             assert_eq!(values.replace_in(other), expected);
         }
+    }
+
+    #[test]
+    fn a_prefetch_is_stored_where_earlier_members_skip_it() {
+        let text = "activemq.policies = [{ queue = '>', queue_prefetch = 1 }]";
+        let config = ServerConfig::parse("troika.toml".as_ref(), text, [], []).unwrap();
+        let stored = serde_json::to_value(SharedValues::of_file(&config, "a".into())).unwrap();
+        assert!(!stored["activemq"].to_string().contains("prefetch"));
+        let read: SharedValues = serde_json::from_value(stored).unwrap();
+        let in_effect = read.replace_in(&ServerConfig::default());
+        assert_eq!(in_effect.activemq, config.activemq);
     }
 }
