@@ -17,6 +17,8 @@ section! {
         metrics_path: UrlPath = UrlPath("/metrics".into());
         /// Only a user with the tag `monitoring` or `administrator` can read the metrics.
         metrics_login: bool;
+        /// A user with the tag `activemq-only` may use ActiveMQ's HTTP API, even without a tag for the console.
+        activemq_only_users: bool = true;
         /// A login at the console ends after this time.
         session_minutes: u64 = 12 * 60, range(1..), unit("minutes");
         /// The management API refuses a request with a larger body.

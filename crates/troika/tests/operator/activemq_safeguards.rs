@@ -147,6 +147,62 @@ fn the_console_has_the_users_of_its_realm_and_the_policy_of_jolokia() {
 }
 
 #[test]
+fn a_secured_broker_and_its_console_have_their_own_users_at_all_connectors() {
+    let dir = tempfile::tempdir().unwrap();
+    let plugin = "<plugins><simpleAuthenticationPlugin><users>\
+        <authenticationUser username='admin' password='for-clients'/>\
+        <authenticationUser username='both' password='same'/><authenticationUser username='app' password='own'/>\
+        </users></simpleAuthenticationPlugin></plugins>";
+    // No other test has this address.
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let second = SocketAddr::from(([127, 61, high, low], 61_612));
+    let xml = broker(
+        plugin,
+        &["stomp://127.0.0.1:0", &format!("stomp+nio://{second}")],
+    );
+    let realm = "admin: for-operators, admin\nboth: same, admin";
+    let files = [("activemq.xml", &*xml), ("jetty-realm.properties", realm)];
+    let (_server, at) = start(dir.path(), &files, &[]);
+    let api = at["activemq_api"];
+    let add =
+        json!({ "type": "exec", "mbean": BROKER, "operation": "addQueue", "arguments": ["a"] });
+    assert_eq!(
+        jolokia(api, "POST", "admin:for-operators", add).json()["status"],
+        200
+    );
+    for (login, list, post) in [
+        ("admin:for-operators", 200, 403),
+        ("both:same", 200, 200),
+        ("admin:for-clients", 401, 401),
+        ("app:own", 401, 401),
+    ] {
+        let status = |request: &str| {
+            let login = STANDARD.encode(login);
+            let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close");
+            let request =
+                format!("{head}\r\nAuthorization: Basic {login}\r\nContent-Length: 0\r\n\r\n");
+            send(api, request.as_bytes()).status
+        };
+        let requests = [
+            "GET /admin/xml/queues.jsp",
+            "POST /api/message/a?type=queue&body=b",
+        ];
+        assert_eq!(requests.map(status), [list, post], "{login}");
+    }
+    for port in [at["stomp"], second] {
+        for (name, password, answer) in [
+            ("admin", "for-clients", "CONNECTED"),
+            ("admin", "for-operators", "ERROR"),
+            ("admin@console", "for-operators", "ERROR"),
+        ] {
+            let frame = format!("CONNECT\nlogin:{name}\npasscode:{password}\n\n");
+            let found = stomp(&mut BufReader::new(dial(port)), &frame);
+            assert!(found.starts_with(answer), "{name} {password}: {found}");
+        }
+    }
+}
+
+#[test]
 fn a_forced_message_survives_a_crash_and_a_new_limit_refuses_only_new_frames() {
     let dir = tempfile::tempdir().unwrap();
     let forcing = "<plugins><forcePersistencyModeBrokerPlugin persistenceFlag='true'/></plugins>";

@@ -7,7 +7,8 @@
 //! - [`text_message`]: makes messages for both.
 //! - [`session`]: an OpenWire connection of the user, for all that changes something.
 //!
-//! Every user of the node may use it. Jolokia also needs a tag, as the management API does.
+//! Every user of the node may use it, unless `http.activemq_only_users` is off. Jolokia also needs a tag, as the
+//! management API does.
 
 mod console_lists;
 mod console_pages;
@@ -33,6 +34,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::any;
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
+use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
 use control::queries::FindNamespace;
 use gateway::frontend::Protocol;
 use tokio::task::spawn_blocking;
@@ -116,6 +118,12 @@ async fn at_leader(State(api): State<Arc<Api>>, request: Request, here: Next) ->
 }
 
 impl ActivemqUser {
+    /// As in ActiveMQ, a user of the console alone cannot send and receive where the broker has users of its own.
+    fn may_use_broker(&self) -> bool {
+        let has = |tag| self.login.identity.has_tag(tag);
+        !has(HTTP_ONLY_TAG) || has(ACTIVEMQ_ONLY_TAG)
+    }
+
     /// See [`ApiNode::count`].
     fn count(&self, limit: Option<Limit>) {
         self.node
@@ -145,6 +153,12 @@ impl ActivemqSite {
             let login = node
                 .logins
                 .authenticate(&turn, &headers, &topology, &peer)?;
+            let has = |tag| login.identity.has_tag(tag);
+            let is_of_broker =
+                has(ACTIVEMQ_ONLY_TAG) && !has(HTTP_ONLY_TAG) && !login.is_management();
+            if is_of_broker && !node.http.activemq_only_users {
+                return Err(ApiError::wrong_credentials());
+            }
             let memory = node.memory.of_request(login.identity.id(), &topology);
             let full_vhost = if topology.full_namespaces().is_empty() {
                 None

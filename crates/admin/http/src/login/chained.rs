@@ -17,7 +17,7 @@ use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 
-use super::{basic_credentials, header_credentials};
+use super::{basic_credentials, header_credentials, stored_name};
 use crate::reply::ApiError;
 use crate::request::{HttpPeer, RequestHead};
 use crate::service::{Api, failed};
@@ -181,6 +181,7 @@ impl Api {
             is_token,
         } = presented;
         let topology = self.own_topology().await?;
+        let name = stored_name(&name, &topology).into_owned();
         let (logins, guessed) = (&self.node.logins, GuessedUser::typed(&name, &topology));
         let throttled = |name: String| {
             note_lockout(&topology, &name, peer.remote.ip());

@@ -4,6 +4,7 @@
 
 mod chained;
 mod checked_sessions;
+mod console_names;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +34,7 @@ use server::logs::throttle::LogThrottle;
 use super::reply::ApiError;
 use super::request::HttpPeer;
 use checked_sessions::CheckedSessions;
+use console_names::stored_name;
 
 pub(super) use chained::{ChainedLogin, LoginTurn};
 
@@ -217,6 +219,7 @@ impl Logins {
         (name, password): &(String, String),
         topology: &Topology,
     ) -> bool {
+        let name = &*stored_name(name, topology);
         let attempt = PasswordAttempt::new(topology, name, password.as_bytes());
         self.passwords.recall(attempt).is_none()
     }
@@ -229,6 +232,7 @@ impl Logins {
         topology: &Topology,
         peer: &HttpPeer,
     ) -> (GuessCount, bool) {
+        let name = &*stored_name(name, topology);
         let attempt = PasswordAttempt::new(topology, name, password.as_bytes());
         let guess = topology.user(name).map_or(GuessCount::Open, |user| {
             let is_refuted = || self.passwords.refutes(attempt);
@@ -344,6 +348,7 @@ impl Logins {
         topology: &Topology,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
+        let name = &*stored_name(name, topology);
         let check = |attempt: PasswordAttempt<'_>| self.passwords.check(attempt.after(guess));
         let verified = verify_password(topology, name, password.as_bytes(), check);
         let verified = match topology.user(name) {

@@ -12,6 +12,10 @@ pub const GROUP_TAG_PREFIX: &str = "group:";
 pub const ACTIVEMQ_ONLY_TAG: &str = "activemq-only";
 /// Users with this tag replace the default users, but clients of the message protocols are admitted as without users.
 pub const CONSOLE_TAG: &str = "console";
+/// A user with this tag can log in only at the HTTP APIs.
+pub const HTTP_ONLY_TAG: &str = "http-only";
+/// At the HTTP APIs, `admin` stands for the user `admin@console`, which is apart from the broker's `admin`.
+pub const CONSOLE_SUFFIX: &str = "@console";
 
 /// Each new destination of a connection is compared with all entries.
 const ENTRIES_MAX: usize = 10_000;

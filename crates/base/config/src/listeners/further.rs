@@ -1,10 +1,11 @@
-//! Further ports of the listeners for MQTT. The parameter `mqtt_port_to_vhost_mapping` can give each a virtual host.
+//! Further ports of listeners. For MQTT, the parameter `mqtt_port_to_vhost_mapping` can give each a virtual host.
 
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use settings::Kind;
+use serde::{Deserialize, Serialize};
+use settings::{Kind, list};
 
 use super::{ListenHost, ListenerName, ListenersConfig};
 
@@ -15,6 +16,9 @@ pub struct FurtherPort {
     pub host: Option<ListenHost>,
     pub port: u16,
 }
+
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
+pub struct FurtherPorts(#[serde(with = "list")] Vec<FurtherPort>);
 
 impl FurtherPort {
     pub(super) const KIND: Kind =
@@ -37,8 +41,10 @@ impl ListenersConfig {
             (ListenerName::Mqtt, &self.further_mqtt),
             (ListenerName::Mqtts, &self.further_mqtts),
         ];
+        let others = self.further_of.iter().map(|(name, ports)| (name, &ports.0));
         let open = lists
             .into_iter()
+            .chain(others)
             .filter(move |(name, _)| self.port(*name).is_some());
         open.flat_map(move |(name, ports)| {
             ports.iter().map(move |it| {
@@ -99,6 +105,8 @@ mod tests {
         let own = "[listeners]\nfurther_mqtt = ['7', '[::]:8']\nfurther_mqtts = '9'";
         assert_eq!(further("troika.toml", own), "mqtt=localhost:7 mqtt=:::8*");
         assert_eq!(further("troika.toml", &format!("{own}\nmqtt = false")), "");
+        let any = "listeners.further_of = { stomp = ['7', '[::]:8'], stomp_wss = '9' }";
+        assert_eq!(further("troika.toml", any), "stomp=localhost:7 stomp=:::8*");
     }
 
     #[test]

@@ -28,6 +28,9 @@ macro_rules! listeners {
                 /// While `listeners.mqtts` is open, it also serves these ports.
                 #[serde(with = "list")]
                 further_mqtts: Vec<FurtherPort>, kind(FurtherPort::KIND);
+                /// This table gives any open listener further ports: `{ stomp = ["61612", "10.0.0.1:61613"] }`.
+                #[serde(skip_serializing_if = "PerListener::is_empty")]
+                further_of: PerListener<FurtherPorts>, file_only;
                 /// The STOMP ports other than `web_stomp` speak this [dialect](../protocols/stomp.md). The default is
                 /// `rabbitmq` if the server is [set up like RabbitMQ](rabbitmq-conf.md).
                 stomp_dialect: ConfiguredDialect;

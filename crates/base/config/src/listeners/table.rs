@@ -5,6 +5,7 @@
 
 use settings::{Kind, list, section};
 
+use super::further::FurtherPorts;
 use super::optional::OptionalPort::{self, Unset, Usual};
 use super::optional::PortField;
 use super::per_listener::{ListenHosts, PerListener};

@@ -65,6 +65,7 @@ impl XmlTranslator<'_> {
                     ),
                     _ if is_of_jasypt(bean) => bean.take_whole(DECRYPTION),
                     "bean" => bean.ignore(NO_CLASSES),
+                    "queue" | "topic" => bean.ignore("as in ActiveMQ, only <destinations> creates one"),
                     "description" | "alias" => bean.ignore("it is for Spring"),
                     "camelContext" | "commandAgent" | "jetty" => bean.omit(NO_CLASSES),
                     "import" => {}
@@ -107,8 +108,9 @@ impl XmlTranslator<'_> {
             }
             // A container gets only the files that were changed.
             (Ok(None), true) => {
-                let how = "the file does not exist, so the web console has ActiveMQ's defaults";
-                import.mark(KeyOutcome::Changed(how.into()));
+                import.take(
+                    "ActiveMQ's defaults for the web console, because the file does not exist",
+                );
                 of_jetty.push(XmlElement::new(ABSENT, import.place.clone()));
             }
         }
@@ -136,13 +138,12 @@ impl XmlTranslator<'_> {
             "ignoreUnresolvablePlaceholders ignore-unresolvable",
             "a placeholder that Troika needs must be defined",
         );
-        let other_order = KeyOutcome::Refused("property files always come first".into());
-        for name in ["systemPropertiesModeName", "system-properties-mode"] {
-            let mode = self.text(bean, name, PLACEHOLDERS);
-            if mode.is_some_and(|mode| mode.ends_with("OVERRIDE")) {
-                bean.mark_attributes(name, &other_order);
-            }
-        }
+        let modes = ["systemPropertiesModeName", "system-properties-mode"];
+        let modes = modes.map(|name| self.text(bean, name, PLACEHOLDERS));
+        let is_overridden = modes
+            .iter()
+            .flatten()
+            .any(|mode| mode.ends_with("OVERRIDE"));
         let mut encryptor = None;
         for argument in bean.named("constructor-arg") {
             if bean.written("class").contains("Encryptable") {
@@ -172,6 +173,13 @@ impl XmlTranslator<'_> {
         });
         if let Err(why) = files {
             bean.refuse(&why);
+        }
+        if is_overridden {
+            for (name, value) in &mut found {
+                if let Some(outer) = self.placeholders.outside_files(name) {
+                    *value = outer;
+                }
+            }
         }
         self.placeholders.add(found, encryptor);
     }

@@ -4,10 +4,13 @@ use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Count, Flag};
 use super::translator::{XmlTranslator, parts};
 use crate::activemq::fits_broker_name;
-use crate::foreign::KeyOutcome::{Changed, Refused};
+use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
 
 const BROKER_NAME: &str = "activemq.broker_name";
 const OWN_STORE: &str = "Troika keeps all data in data_dir";
+const NO_JMX_PORT: &str =
+    "Troika has no JMX port; let monitoring use Jolokia at listeners.activemq_api";
+const USER_ID: &str = "openwire.populate_user_id";
 
 impl XmlTranslator<'_> {
     pub(super) fn read_broker(&mut self, broker: &XmlElement) {
@@ -18,6 +21,7 @@ impl XmlTranslator<'_> {
                 "tempDataStore" | "jobSchedulerStore" => child.ignore(OWN_STORE),
                 "jmsBridgeConnectors" | "proxyConnectors" => child.take(CONTAINER),
                 "services" if child.children.is_empty() => child.take(CONTAINER),
+                "managementContext" if self.opens_jmx_port(child) => child.omit(NO_JMX_PORT),
                 // The others are read below, or in the catalog.
                 _ => {}
             }
@@ -34,6 +38,29 @@ impl XmlTranslator<'_> {
         let plugins = broker.inside("plugins");
         self.read_security(broker, &plugins);
         self.read_plugins(&plugins);
+        self.read_user_id(broker);
+    }
+
+    fn opens_jmx_port(&self, holder: &XmlElement) -> bool {
+        let opens = |context: &XmlElement| self.has_flag(context, "createConnector", true);
+        holder.children.iter().any(opens)
+    }
+
+    /// Must follow the connectors and the plugins.
+    fn read_user_id(&mut self, broker: &XmlElement) {
+        const NAME: &str = "populateJMSXUserID";
+        if self.flag(broker, NAME, USER_ID) != Some(true) {
+            return;
+        }
+        self.set(USER_ID, true, broker);
+        let how = if !self.has_security_plugin {
+            "a client that needs no password has the name anonymous"
+        } else if self.connectors_beyond_jms().next().is_some() {
+            "a message of an AMQP or MQTT client has a JMSXUserID only if its sender names one"
+        } else {
+            return;
+        };
+        broker.mark_attributes(NAME, &Changed(how.into()));
     }
 
     fn read_broker_attributes(&mut self, broker: &XmlElement) {
@@ -46,8 +73,8 @@ impl XmlTranslator<'_> {
             if name.is_empty() {
                 broker.mark_attributes("brokerName", &Refused("it is empty".into()));
             } else if fitting != name {
-                let how = format!("as in ActiveMQ, the name is {fitting}");
-                broker.mark_attributes("brokerName", &Changed(how));
+                let how = format!("{BROKER_NAME}: as in ActiveMQ, the name is {fitting}");
+                broker.mark_attributes("brokerName", &Taken(how));
             }
             self.set(BROKER_NAME, fitting, broker);
         }
@@ -58,6 +85,10 @@ impl XmlTranslator<'_> {
             Count,
             "activemq.scheduler_repeat_max",
         );
+        let key = "openwire.advisory_support";
+        if self.value_or_omit(broker, "advisorySupport", Flag, key) == Some(false.into()) {
+            self.set(key, false, broker);
+        }
         let timeout = "activemq.offline_durable_subscriber_timeout";
         self.copy(broker, "offlineDurableSubscriberTimeout", Count, timeout);
     }

@@ -1,6 +1,9 @@
 //! `<transportConnectors>`.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+
+use toml::Value;
 
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::mqtt_options::ALWAYS_STEALS;
@@ -10,7 +13,7 @@ use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
 use crate::foreign::KeyOutcome::Taken;
 use crate::listeners::{AMQP_PORT, AMQPS_PORT};
-use crate::{FurtherPort, ListenHost};
+use crate::{FurtherPort, ListenHost, ListenerName};
 
 const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
@@ -23,6 +26,17 @@ pub(super) const MQTT: &str = "listeners.mqtt";
 pub(super) const MQTTS: &str = "listeners.mqtts";
 const AUTO: &str = "listeners.auto";
 pub(super) const BIND: &str = "listeners.bind_of";
+pub(super) const FURTHER: &str = "listeners.further_of";
+/// The options of a connector that make its TLS differ from another's.
+const TLS_OPTIONS: [&str; 4] = [
+    "needClientAuth",
+    "wantClientAuth",
+    "enabledProtocols",
+    "enabledCipherSuites",
+];
+
+/// Each is compared with the earlier ones, and may get an entry in `openwire.connectors`.
+const CONNECTORS_MAX: usize = 64;
 
 /// These are open by default, but not in a broker whose file does not have them.
 const OPTIONAL_LISTENERS: [&str; 7] = [
@@ -77,13 +91,23 @@ impl<'a> ConnectorUri<'a> {
             "mqtt" => MQTT,
             "mqtt+ssl" => MQTTS,
             "http" | "https" => return Err("Troika does not serve OpenWire over HTTP"),
-            "vm" => return Err("vm:// is for clients inside ActiveMQ's process"),
             _ => return Err("Troika does not serve this transport"),
         })
     }
 
     fn has_tls(&self) -> bool {
         self.scheme.ends_with("ssl") || self.scheme == "wss"
+    }
+
+    /// What the options demand of TLS.
+    fn tls_demands(&self) -> BTreeSet<String> {
+        let options = self.options.split('&').map(str::trim);
+        let options = options.map(|it| it.strip_prefix("transport.").unwrap_or(it));
+        let is_demand = |option: &&str| {
+            let (name, value) = option.split_once('=').unwrap_or((option, ""));
+            self.has_tls() && TLS_OPTIONS.contains(&name.trim()) && value != "false"
+        };
+        options.filter(is_demand).map(String::from).collect()
     }
 
     /// Our address for the host.
@@ -110,12 +134,13 @@ impl XmlTranslator<'_> {
         let (addressed, bare): (Vec<_>, Vec<_>) = connectors
             .into_iter()
             .partition(|it| it.attribute("uri").is_some());
-        let served = Vec::from_iter(
-            addressed
-                .into_iter()
-                .filter_map(|it| self.read_connector(it)),
-        );
+        let mut served = Vec::new();
+        for connector in addressed {
+            served.extend(self.read_connector(connector, &served));
+        }
         self.limit_frames(&served);
+        self.limit_connections(&served);
+        self.add_connector_entries(&served);
         let tls = served
             .iter()
             .map(|it| it.tls)
@@ -182,6 +207,15 @@ impl XmlTranslator<'_> {
         }
     }
 
+    /// The listeners of the connectors that serve AMQP or MQTT. Must follow the connectors, and precede the console.
+    pub(super) fn connectors_beyond_jms(&self) -> impl Iterator<Item = ListenerName> {
+        use ListenerName::{Openwire, Openwires, Stomp, Stomps};
+        let served = self.settings.get(BIND).and_then(Value::as_table);
+        let names = served.into_iter().flat_map(|it| it.keys());
+        let names = names.filter_map(|name| name.parse().ok());
+        names.filter(|name| ![Openwire, Openwires, Stomp, Stomps].contains(name))
+    }
+
     /// Leaves out a connector that waits for a call over JMX.
     pub(super) fn starts_by_itself(&self, connector: &XmlElement) -> bool {
         let starts = self.flag(connector, "autoStart", USUAL) != Some(false);
@@ -220,7 +254,17 @@ impl XmlTranslator<'_> {
     }
 
     /// `None` if it is not served.
-    fn read_connector<'e>(&mut self, connector: &'e XmlElement) -> Option<ConnectorOptions<'e>> {
+    fn read_connector<'e>(
+        &mut self,
+        connector: &'e XmlElement,
+        earlier: &[ConnectorOptions<'_>],
+    ) -> Option<ConnectorOptions<'e>> {
+        if earlier.len() >= CONNECTORS_MAX {
+            connector.omit(&format!(
+                "Troika serves at most {CONNECTORS_MAX} connectors"
+            ));
+            return None;
+        }
         connector.take(CONTAINER);
         let text = self.text(connector, "uri", BIND)?;
         let malformed = "its uri must be like tcp://0.0.0.0:61616";
@@ -231,38 +275,71 @@ impl XmlTranslator<'_> {
         let Some(uri) = ConnectorUri::parse(&text) else {
             return refused(malformed);
         };
+        if uri.scheme == "vm" {
+            connector.ignore("vm:// is for clients inside ActiveMQ's process");
+            return None;
+        }
         let key = uri.listener().map_err(|why| connector.omit(why)).ok()?;
         let (Ok(port), Ok(bind)) = (uri.port.parse::<u16>(), uri.bind()) else {
             return refused(malformed);
         };
-        let is_placed = self.settings.get(key).is_some_and(|it| it.is_integer());
-        // A connector with TLS may have other demands than the first.
-        if let Some(further) = FurtherPort::key_for(key).filter(|_| is_placed && !uri.has_tls()) {
-            let host = bind.parse().ok();
-            self.append(further, [FurtherPort { host, port }.to_string()], connector);
-            connector.take(further);
-            connector.mark_attributes("uri", &Taken(further.into()));
-            self.read_connector_attributes(connector, key);
-            return Some(self.read_options(connector, "mqtt", uri.options, ConnectorTls::Plain));
-        }
-        if is_placed {
-            connector.omit(&format!(
-                "{key} is one port, and an earlier connector has it"
-            ));
-            return None;
-        }
         let listener = key.trim_start_matches("listeners.");
-        self.insert(BIND, listener, bind, connector);
-        self.set(key, i64::from(port), connector);
-        connector.take(key);
-        let both = format!("{key} and {BIND}");
-        connector.mark_attributes("uri", &Taken(both));
-        self.read_connector_attributes(connector, key);
+        let tls_demands = uri.tls_demands();
+        match earlier.iter().find(|it| it.listener == listener) {
+            None => {
+                self.insert(BIND, listener, bind, connector);
+                self.set(key, i64::from(port), connector);
+                connector.take(key);
+                connector.mark_attributes("uri", &Taken(format!("{key} and {BIND}")));
+                self.read_connector_attributes(connector, key);
+            }
+            Some(first) if first.tls_demands == tls_demands => {
+                let host = bind.parse().ok();
+                let further =
+                    self.add_further_port(key, &FurtherPort { host, port }, &connector.place);
+                connector.take(further);
+                connector.mark_attributes("uri", &Taken(further.into()));
+                self.read_connector_attributes(
+                    connector,
+                    if key == OPENWIRE { further } else { key },
+                );
+            }
+            Some(_) => {
+                connector.omit(&format!(
+                    "all ports of {key} have the same TLS, and an earlier connector has other options for it"
+                ));
+                return None;
+            }
+        }
         let tls = match uri.has_tls() {
             true => ConnectorTls::ServerCertificate,
             false => ConnectorTls::Plain,
         };
-        Some(self.read_options(connector, listener, uri.options, tls))
+        let mut options = self.read_options(connector, listener, uri.options, tls);
+        (options.port, options.tls_demands) = (port, tls_demands);
+        Some(options)
+    }
+
+    /// Returns the setting that has the port.
+    pub(super) fn add_further_port(
+        &mut self,
+        key: &str,
+        port: &FurtherPort,
+        place: &str,
+    ) -> &'static str {
+        let port = Value::from(port.to_string());
+        if let Some(list) = FurtherPort::key_for(key) {
+            self.settings.append(list, [port].into_iter(), place);
+            return list;
+        }
+        let known = self.settings.get(FURTHER).and_then(Value::as_table);
+        let mut table = known.cloned().unwrap_or_default();
+        let ports = table.entry(key.trim_start_matches("listeners."));
+        if let Value::Array(ports) = ports.or_insert(Value::Array(Vec::new())) {
+            ports.push(port);
+        }
+        self.settings.set(FURTHER, table.into(), place);
+        FURTHER
     }
 
     fn read_connector_attributes(&mut self, connector: &XmlElement, key: &str) {

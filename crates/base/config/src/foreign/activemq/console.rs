@@ -1,26 +1,20 @@
-//! Our settings for ActiveMQ's web console: its port, its TLS, and who may log in.
-//!
-//! Invariant: a login that the console refuses is refused here, too. So the default users exist only while the console
-//! has `admin` with the password `admin`.
-
-use std::collections::BTreeSet;
+//! Our settings for ActiveMQ's web console: its address, its port and its TLS.
 
 use toml::{Table, Value};
 
+use super::connectors::BIND;
+use super::console_users::BROKER_USERS;
 use super::element::XmlElement;
-use super::jetty::{JettyConsole, JettyHttps, JettyRealm, PlacedText, is_of_console};
-use super::security::XmlUsers;
+use super::jetty::{JettyConsole, JettyHttps, PlacedText, is_of_console};
 use super::ssl_context::{CLIENT_KEYS, SECTIONS};
-use super::translator::{XmlTranslator, parts};
-use crate::ListenerName;
-use crate::activemq::CONSOLE_TAG;
-use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken};
+use super::translator::XmlTranslator;
+use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
 use crate::foreign::catalog::USUAL;
+use crate::{FurtherPort, ListenHost, ListenerName, ListenersConfig};
 
 const API_PORT: &str = "listeners.activemq_api";
-const REALM_FILE: &str = "jetty-realm.properties";
+pub(super) const HOST_KEY: &str = "the host of the web console";
 pub(super) const USERS_KEY: &str = "the realm of the web console";
-const ADD_USER: &str = "add an operator with `troika user add --tags administrator`";
 
 /// Those of ActiveMQ's API and of Troika's console.
 const PORTS: [&str; 3] = ["activemq_api", "management", "management_tls"];
@@ -55,7 +49,7 @@ impl XmlTranslator<'_> {
                 .chain(beans.filter(|bean| is_of_console(bean))),
         );
         let console = (!roots.is_empty()).then(|| self.jetty_console(&roots));
-        if console.as_ref().is_none_or(|it| it.is_restricted) {
+        if console.as_ref().is_none_or(JettyConsole::is_restricted) {
             self.settings.bound.push(ListenerName::ActivemqApi);
         }
         let Some(console) = console else { return };
@@ -73,14 +67,53 @@ impl XmlTranslator<'_> {
                 }
             }
         }
-        let outcome = match self.has_security_plugin {
-            true => Omitted(format!(
-                "beside a plugin of security, the console has no users; {ADD_USER}"
-            )),
-            false => self.take_realm(&console),
-        };
+        let outcome = self.take_realm(&console);
         self.settings.note(&console.place, USERS_KEY, outcome);
+        self.take_host(&console);
         self.read_jolokia_access();
+    }
+
+    /// Must follow the port and the realm. The port always stays open for this machine.
+    fn take_host(&mut self, console: &JettyConsole) {
+        let place = &console.place;
+        let host = console
+            .host
+            .as_deref()
+            .filter(|_| !console.is_local() || console.lists_others);
+        let Some(host) = host else { return };
+        let api = ListenerName::ActivemqApi.as_str();
+        let remedy = |why: &str| {
+            Omitted(format!(
+                "{why}, so the port is for this machine; {BIND}.{api} opens it"
+            ))
+        };
+        let outcome = if console.has_address_list {
+            remedy("Troika has no list of addresses for the console")
+        } else if self.has_security_plugin && self.settings.get(BROKER_USERS).is_none() {
+            remedy("the console's users are unknown")
+        } else if !console.is_restricted() {
+            let mut hosts = self
+                .settings
+                .get(BIND)
+                .and_then(Value::as_table)
+                .cloned()
+                .unwrap_or_default();
+            hosts.insert(api.into(), vec!["0.0.0.0", "::"].into());
+            self.settings.set(BIND, hosts.into(), place);
+            Taken(BIND.into())
+        } else if let Ok(host) = host.trim().parse::<ListenHost>() {
+            // A further port is skipped if this machine lacks its address.
+            let port = self.settings.get(API_PORT).and_then(Value::as_integer);
+            let port = port.map_or(ListenersConfig::default().activemq_api, |it| it as u16);
+            let host = Some(host);
+            Taken(
+                self.add_further_port(API_PORT, &FurtherPort { host, port }, place)
+                    .into(),
+            )
+        } else {
+            remedy("it is neither an address nor a name")
+        };
+        self.settings.note(place, HOST_KEY, outcome);
     }
 
     fn take_port(&mut self, port: Option<&PlacedText>) {
@@ -169,119 +202,10 @@ impl XmlTranslator<'_> {
         sections.extend(PORTS.map(|port| (port.to_owned(), section.clone().into())));
         self.settings.set(SECTIONS, sections.into(), place);
     }
-
-    /// For a broker that needs no passwords itself.
-    fn take_realm(&mut self, console: &JettyConsole) -> KeyOutcome {
-        let usual = ["admin", "admins"].map(String::from);
-        let mut constraints = console.constraints.clone();
-        if constraints.is_empty() && console.realm.is_some() {
-            let how = "it needs no login, but Troika's console does; the default users exist";
-            return Changed(how.into());
-        } else if constraints.is_empty() {
-            let others = ["user", "users"].map(String::from);
-            constraints = vec![
-                usual.clone().into(),
-                usual.into_iter().chain(others).collect(),
-            ];
-        }
-        let users = match self.realm_users(console) {
-            Ok(Some(users)) => users,
-            Ok(None) => return Taken("the default users".into()),
-            Err(why) => {
-                self.settings
-                    .set("access.default_users", false.into(), &console.place);
-                return Omitted(format!("{why}. The default users do not exist; {ADD_USER}"));
-            }
-        };
-        // `*` and `**` stand for every role.
-        let passes = |roles: &[String], wanted: &BTreeSet<String>| {
-            wanted.contains("*")
-                || wanted.contains("**")
-                || roles.iter().any(|role| wanted.contains(role))
-        };
-        let is_administrator =
-            |roles: &[String]| constraints.iter().all(|wanted| passes(roles, wanted));
-        let is_shipped = users.iter().all(|(name, (password, _))| name == password);
-        if is_shipped
-            && users
-                .get("admin")
-                .is_some_and(|(_, roles)| is_administrator(roles))
-        {
-            return Taken("the default users, because it has only default passwords".into());
-        }
-        let (mut hashed, mut names) = (Vec::new(), Vec::new());
-        for (name, (password, roles)) in users {
-            if !constraints.iter().any(|wanted| passes(&roles, wanted)) {
-                continue;
-            }
-            let Some(password) = clear_password(&password) else {
-                hashed.push(name);
-                continue;
-            };
-            let tags = [CONSOLE_TAG, "administrator"];
-            let tags = &tags[..1 + usize::from(is_administrator(&roles))];
-            self.settings.users.push(Table::from_iter([
-                ("name".to_owned(), Value::from(&*name)),
-                ("loopback_only".to_owned(), (name == password).into()),
-                ("password".to_owned(), password.into()),
-                ("tags".to_owned(), tags.to_vec().into()),
-            ]));
-            names.push(Value::from(name));
-        }
-        self.settings
-            .set("access.default_users", false.into(), &console.place);
-        if console.is_restricted {
-            self.settings
-                .append("access.loopback_users", names.into_iter(), &console.place);
-        }
-        match (&hashed[..], console.is_restricted) {
-            ([], false) => Taken("[[users]] with the tag console".into()),
-            ([], true) => {
-                Taken("[[users]] with the tag console, who log in from this machine only".into())
-            }
-            _ => Changed(format!(
-                "{hashed:?} have hashes that Troika cannot check, and are left out; {ADD_USER}"
-            )),
-        }
-    }
-
-    /// `None` if there is no file, so that ActiveMQ would have the shipped one.
-    fn realm_users(&self, console: &JettyConsole) -> Result<Option<XmlUsers>, String> {
-        let conf = &self.folders.conf;
-        let (file, domain) = match &console.realm {
-            Some(JettyRealm::Other) => {
-                return Err(
-                    "Troika reads only a HashLoginService, or JAAS's property files".into(),
-                );
-            }
-            Some(JettyRealm::File(path)) => (
-                Some(self.folders.base.join(path.trim_start_matches("file:"))),
-                None,
-            ),
-            Some(JettyRealm::Jaas(domain)) => (None, Some(&**domain)),
-            None => (Some(conf.join(REALM_FILE)), Some("activemq")),
-        };
-        if let Some(path) = file.filter(|path| self.exists(path)) {
-            let user = |(name, line): (String, String)| {
-                let mut words = parts(&line).map(String::from);
-                Some((name, (words.next()?, words.collect())))
-            };
-            return Ok(Some(
-                self.read_properties(&path)?
-                    .into_iter()
-                    .filter_map(user)
-                    .collect(),
-            ));
-        }
-        match domain {
-            Some(domain) => self.domain_users(domain),
-            None => Ok(None),
-        }
-    }
 }
 
 /// Undoes Jetty's obfuscation. `None` for a hash.
-fn clear_password(text: &str) -> Option<String> {
+pub(super) fn clear_password(text: &str) -> Option<String> {
     let Some(coded) = text.strip_prefix("OBF:") else {
         return (!text.starts_with("MD5:") && !text.starts_with("CRYPT:")).then(|| text.into());
     };

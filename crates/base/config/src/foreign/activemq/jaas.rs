@@ -108,7 +108,7 @@ impl XmlTranslator<'_> {
         }
     }
 
-    fn login_config(&self) -> PathBuf {
+    pub(super) fn login_config(&self) -> PathBuf {
         let named = self
             .placeholders
             .system_property("java.security.auth.login.config");
@@ -119,7 +119,11 @@ impl XmlTranslator<'_> {
         named.map_or_else(|| self.folders.conf.join("login.config"), Into::into)
     }
 
-    fn login_modules(&self, path: &Path, domain: &str) -> Result<Vec<LoginModule>, String> {
+    pub(super) fn login_modules(
+        &self,
+        path: &Path,
+        domain: &str,
+    ) -> Result<Vec<LoginModule>, String> {
         let bytes = self.read_file(path)?;
         let found = properties::decode(&bytes).and_then(|text| modules(&text, domain));
         found.map_err(|why| format!("{}: {why}", path.display()))

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::element::XmlElement;
 use super::translator::{XmlTranslator, parts};
+use crate::ListenHost;
 use crate::foreign::KeyOutcome::Refused;
 
 /// The name of the element that stands for an imported file that does not exist.
@@ -23,12 +24,48 @@ pub(super) struct JettyConsole {
     pub secure: Option<JettyHttps>,
     /// No request is answered without TLS.
     pub needs_tls: bool,
-    /// Its host or a list of addresses keeps some machines out.
-    pub is_restricted: bool,
+    /// Its address, which is empty for all. `None`: the files do not say.
+    pub host: Option<String>,
+    /// A list of addresses keeps some machines out.
+    pub has_address_list: bool,
+    /// That list names another machine.
+    pub lists_others: bool,
     /// `None`: the files do not say.
     pub realm: Option<JettyRealm>,
     /// The roles of each constraint that needs a login.
     pub constraints: Vec<BTreeSet<String>>,
+    /// Those of the constraint whose path is closest to Jolokia's.
+    pub jolokia_roles: Option<BTreeSet<String>>,
+}
+
+impl JettyConsole {
+    /// Whether its host or a list of addresses keeps some machines out.
+    pub fn is_restricted(&self) -> bool {
+        self.has_address_list || self.host.as_deref().is_some_and(|it| !is_open_host(it))
+    }
+
+    /// Whether Troika lets only this machine use it.
+    pub fn is_local(&self) -> bool {
+        let host = self
+            .host
+            .as_deref()
+            .and_then(|it| it.trim().parse::<ListenHost>().ok());
+        self.has_address_list || host.is_some_and(|it| it.is_loopback())
+    }
+
+    fn add_address_list(&mut self, handler: &XmlElement) {
+        let is_other = |text: &str| {
+            let text = text.trim();
+            text.starts_with(|c: char| c.is_ascii_digit())
+                && text.contains('.')
+                && !text.starts_with("127.")
+        };
+        let names_other = |part: &XmlElement| {
+            is_other(&part.text) || part.attributes.iter().any(|it| is_other(&it.value))
+        };
+        self.has_address_list = true;
+        self.lists_others |= handler.descendants().into_iter().any(names_other);
+    }
 }
 
 #[derive(Default)]
@@ -138,8 +175,10 @@ impl XmlTranslator<'_> {
         };
         console.needs_tls = !secure.is_empty() && (plain.is_empty() || all.iter().any(redirects));
         let host = of(if console.needs_tls { &secure } else { &plain }, "host");
-        console.is_restricted = host.is_some_and(|(host, _)| !is_open_host(&host))
-            || all.iter().any(|it| class(it).ends_with("AccessHandler"));
+        console.host = Some(host.unwrap_or_default().0);
+        for handler in all.iter().filter(|it| class(it).ends_with("AccessHandler")) {
+            console.add_address_list(handler);
+        }
         console.plain_port = of(&plain, "port");
         if !secure.is_empty() {
             let mut https = JettyHttps {
@@ -159,12 +198,15 @@ impl XmlTranslator<'_> {
             }
             console.secure = Some(https);
         }
+        let of_jolokia = jolokia_constraint(all);
         for bean in all {
             if class(bean).ends_with(".Constraint") && bean.written("authenticate") != "false" {
                 let (roles, _) = self.placed(bean, "roles").unwrap_or_default();
-                console
-                    .constraints
-                    .push(parts(&roles).map(String::from).collect());
+                let roles = BTreeSet::from_iter(parts(&roles).map(String::from));
+                if of_jolokia == Some(bean.written("id")) {
+                    console.jolokia_roles = Some(roles.clone());
+                }
+                console.constraints.push(roles);
             } else if class(bean).ends_with("LoginService") {
                 let realm = match class(bean).rsplit('.').next() {
                     Some("HashLoginService") => {
@@ -225,7 +267,7 @@ impl XmlTranslator<'_> {
         } else {
             "jetty.http.host"
         });
-        console.is_restricted = host.is_some_and(|(host, _)| !is_open_host(&host));
+        console.host = Some(host.unwrap_or_default().0);
         for name in list("jettyXmlFiles")
             .chain(list("jettyExtraXmlFiles"))
             .take(FILES_MAX)
@@ -233,11 +275,23 @@ impl XmlTranslator<'_> {
             match self.read_optional(&files.join(name)) {
                 Ok(Some(document)) => read_configure(&document, console),
                 // As shipped, it admits this machine alone.
-                Ok(None) => console.is_restricted |= name.contains("security"),
+                Ok(None) => console.has_address_list |= name.contains("security"),
                 Err(why) => self.settings.note(&place, name, Refused(why)),
             }
         }
     }
+}
+
+/// The id of the constraint whose path is closest to Jolokia's.
+fn jolokia_constraint<'e>(all: &[&'e XmlElement]) -> Option<&'e str> {
+    let mappings = all
+        .iter()
+        .filter(|it| class(it).ends_with(".ConstraintMapping"));
+    let paths = mappings.flat_map(|it| parts(it.written("pathSpec")).map(move |path| (path, *it)));
+    let covering =
+        paths.filter(|(path, _)| "/api/jolokia/".starts_with(path.trim_end_matches('*')));
+    let (_, closest) = covering.max_by_key(|(path, _)| path.len())?;
+    closest.written("constraint").strip_prefix('#')
 }
 
 /// One of Jetty's own files.
@@ -248,7 +302,7 @@ fn read_configure(document: &XmlElement, console: &mut JettyConsole) {
             found.map(|it| it.text.trim().to_owned())
         };
         match class(element).rsplit('.').next().unwrap_or_default() {
-            "InetAccessHandler" => console.is_restricted = true,
+            "InetAccessHandler" => console.add_address_list(element),
             "JAASLoginService" => {
                 console.realm =
                     Some(set("loginModuleName").map_or(JettyRealm::Other, JettyRealm::Jaas))

@@ -3,10 +3,10 @@
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
 //!   `copies`: the tables for a list of destinations. `encryptors`, `jasypt`: values in `ENC(…)`.
-//! - `broker`, `stores`, `connectors`, `options`, `ssl_context`, `networks`, `usage`, `policies`, `interceptors`,
-//!   `plugins`, `security`, `jaas`, `ldap_module`: what is in `<broker>`. `names.txt`: the catalog of all that has no
-//!   setting.
-//! - `jetty`, `console`, `jolokia`: the files of the web console.
+//! - `broker`, `stores`, `connectors`, `options`, `connector_entries`, `ssl_context`, `networks`, `usage`, `policies`,
+//!   `interceptors`, `plugins`, `security`, `jaas`, `certificate_users`, `ldap_module`: what is in `<broker>`.
+//!   `names.txt`: the catalog of all that has no setting.
+//! - `jetty`, `console`, `console_users`, `jolokia`: the files of the web console.
 //!
 //! Invariants:
 //! - The code that reads an element or attribute marks it with its outcome. What stays unmarked has that of the
@@ -15,12 +15,15 @@
 //! - No outcome or error has the value of a password.
 //!
 //! Caveats: namespaces are not checked, references to beans are not followed except for Jasypt's, and Spring's
-//! expressions are not evaluated.
+//! expressions can only name a variable or a system property.
 
 mod beans;
 mod broker;
+mod certificate_users;
+mod connector_entries;
 mod connectors;
 mod console;
+mod console_users;
 mod copies;
 mod document;
 mod element;
@@ -51,7 +54,7 @@ use std::path::{Path, PathBuf};
 
 use super::{KeyOutcome, TranslatedKey, TranslatedSettings, properties};
 use crate::activemq::CONSOLE_TAG;
-use crate::{ConfigError, ListenerName, text_file};
+use crate::{ConfigError, ListenHost, ListenerName, text_file};
 pub use files::XmlSurroundings;
 pub(crate) use store_folders::store_folders;
 pub(crate) use stores::XmlStore;
@@ -145,6 +148,18 @@ impl TranslatedSettings {
             let why = "Troika's own [[users]] or [access] decide who may log in";
             key.outcome = KeyOutcome::WithoutEffect(why.into());
             self.settings.retain(|(key, ..)| *key != ANONYMOUS);
+            // A server that other machines can reach, but not use, does not start.
+            let hosts = self.get(connectors::BIND).and_then(toml::Value::as_table);
+            let is_exposed = |(name, host): (&String, &toml::Value)| {
+                let host = host.as_str().and_then(|it| it.parse::<ListenHost>().ok());
+                name != ListenerName::ActivemqApi.as_str()
+                    && host.is_some_and(|it| !it.is_loopback())
+            };
+            if !hosts.into_iter().flatten().any(is_exposed) {
+                self.close_console_port(
+                    "with Troika's own [[users]] or [access], it is as local as the connectors",
+                );
+            }
         }
     }
 
@@ -153,17 +168,40 @@ impl TranslatedSettings {
         let is_of_console = |user: &toml::Table| {
             user["tags"].get(0).and_then(toml::Value::as_str) == Some(CONSOLE_TAG)
         };
-        if self.users.iter().any(is_of_console) {
-            self.users.clear();
-            self.settings
-                .retain(|(key, ..)| *key != "access.loopback_users");
-            for key in self
-                .keys
-                .iter_mut()
-                .filter(|key| key.key == console::USERS_KEY)
+        if !self.users.iter().any(is_of_console) {
+            return;
+        }
+        self.users.retain(|user| !is_of_console(user));
+        // The broker's users are then admitted at the console's port, so that stays on this machine.
+        if self.get(console_users::BROKER_USERS).is_some() {
+            self.close_console_port("Troika's own [[users]] replace the console's");
+        }
+        let keys = ["access.loopback_users", console_users::BROKER_USERS];
+        self.settings.retain(|(key, ..)| !keys.contains(key));
+        for key in self
+            .keys
+            .iter_mut()
+            .filter(|key| key.key == console::USERS_KEY)
+        {
+            key.outcome = KeyOutcome::Omitted("Troika's own [[users]] replace it".into());
+        }
+    }
+
+    /// Takes back the address that Jetty's host gives to the console's port.
+    fn close_console_port(&mut self, why: &str) {
+        for (key, value, _) in &mut self.settings {
+            if let (connectors::BIND | connectors::FURTHER, Some(table)) =
+                (*key, value.as_table_mut())
             {
-                key.outcome = KeyOutcome::Omitted("Troika's own [[users]] replace it".into());
+                table.remove(ListenerName::ActivemqApi.as_str());
             }
+        }
+        for key in self
+            .keys
+            .iter_mut()
+            .filter(|key| key.key == console::HOST_KEY)
+        {
+            key.outcome = KeyOutcome::Changed(why.into());
         }
     }
 
@@ -206,8 +244,44 @@ impl TranslatedSettings {
         }
     }
 
-    /// Troika's own `listeners.bind` is for all ports.
     pub(crate) fn yield_to_own_bind(&mut self) {
+        self.yield_to_own_addresses(&toml::Table::from_iter([("bind".into(), "".into())]));
+    }
+
+    /// Troika's own addresses in `[listeners]` also hold for the further ports of their listeners. `listeners.bind` is
+    /// for all ports.
+    pub(crate) fn yield_to_own_addresses(&mut self, own: &toml::Table) {
+        let has_bind = own.contains_key("bind");
+        let has_host =
+            |name: &str| has_bind || own.get("bind_of").is_some_and(|it| it.get(name).is_some());
+        let api = ListenerName::ActivemqApi.as_str();
+        // A further port has the number that Jetty names.
+        let is_further = self
+            .get(connectors::FURTHER)
+            .is_some_and(|it| it.get(api).is_some());
+        if has_host(api) || (is_further && own.contains_key(api)) {
+            self.close_console_port("Troika's own [listeners] override it");
+        }
+        for (key, value, _) in &mut self.settings {
+            let lists = match (key.strip_prefix("listeners.further_"), value) {
+                (Some(_), toml::Value::Table(table)) => {
+                    Vec::from_iter(table.iter_mut().map(|(name, ports)| (&**name, ports)))
+                }
+                (Some(name), ports) => vec![(name, ports)],
+                (None, _) => continue,
+            };
+            let lists = lists.into_iter().filter(|(name, _)| has_host(name));
+            for port in lists
+                .filter_map(|(_, ports)| ports.as_array_mut())
+                .flatten()
+            {
+                let number = port.as_str().and_then(|it| it.rsplit(':').next());
+                *port = number.unwrap_or_default().into();
+            }
+        }
+        if !has_bind {
+            return;
+        }
         self.settings.retain(|(key, ..)| *key != connectors::BIND);
         for key in &mut self.keys {
             if matches!(&key.outcome, KeyOutcome::Taken(ours) if ours.ends_with(connectors::BIND)) {

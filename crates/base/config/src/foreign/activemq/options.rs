@@ -1,5 +1,9 @@
 //! The options in the URI of a transport connector.
 
+use std::collections::BTreeSet;
+
+use toml::{Table, Value};
+
 use super::connectors::{AMQP, AMQP10, AMQP10S, AMQPS, MQTT, MQTTS};
 use super::element::{CATALOG, USUAL, XmlElement};
 use super::ssl_context::{CLIENT_CA, ConnectorTls, NEEDS_CERTIFICATE};
@@ -14,18 +18,27 @@ const CONNECTIONS: &str = "listeners.connections_of";
 const FRAME_SIZE: &str = "openwire.max_frame_size";
 
 /// The options of AMQP 1.0 with their keys, and how many of their units are one of the key's.
-const AMQP_NUMBERS: [(&str, &str, u64); 4] = [
+const AMQP_NUMBERS: [(&str, &str, u64); 5] = [
     // ActiveMQ also compares whole messages with it.
     ("maxFrameSize", "amqp.max_message_size", 1),
     ("maxAmqpFrameSize", "amqp.frame_max", 1),
     ("idleTimeout", "amqp.heartbeat", 1000),
     ("producerCredit", "amqp.max_link_credit", 1),
+    // The name of that in old versions.
+    ("prefetch", "amqp.max_link_credit", 1),
 ];
 
 /// What the options of a served connector ask of settings that all connectors share.
 pub(super) struct ConnectorOptions<'e> {
     pub connector: &'e XmlElement,
     pub listener: &'static str,
+    pub port: u16,
+    /// Its options for TLS, as they are written.
+    pub tls_demands: BTreeSet<String>,
+    /// The keys of its entry in `openwire.connectors`.
+    pub entry: Table,
+    /// The option `maximumConnections` as it is written, with its number.
+    connections_max: Option<(String, u32)>,
     pub tls: ConnectorTls,
     pub offer: JavaTlsOffer,
     /// Each option that limits frames, with its bytes.
@@ -79,6 +92,10 @@ impl XmlTranslator<'_> {
         let mut found = ConnectorOptions {
             connector,
             listener,
+            port: 0,
+            tls_demands: BTreeSet::new(),
+            entry: Table::new(),
+            connections_max: None,
             tls,
             offer,
             frame_limits: Vec::new(),
@@ -95,6 +112,10 @@ impl XmlTranslator<'_> {
                 found.report(written, outcome);
                 continue;
             }
+            if let Some(outcome) = found.read_entry_option(&name, value) {
+                found.report(written, outcome);
+                continue;
+            }
             let of_amqp = found.amqp_option(&name);
             if let Some(&(_, key, unit)) = AMQP_NUMBERS.iter().find(|it| Some(it.0) == of_amqp) {
                 found.report(written, self.read_amqp_number(connector, key, unit, value));
@@ -107,6 +128,11 @@ impl XmlTranslator<'_> {
                     continue;
                 }
                 ("wireFormat.maxFrameSize", _) => Omitted("it must be a number above 0".into()),
+                ("maximumConnections", Ok(count @ 1..)) if !found.is_one_of(&[AMQP, AMQPS]) => {
+                    let count = u32::try_from(count).unwrap_or(u32::MAX);
+                    found.connections_max = Some((written.into(), count));
+                    continue;
+                }
                 _ => self.read_option(&mut found, &name, value),
             };
             found.report(written, outcome);
@@ -180,13 +206,7 @@ impl XmlTranslator<'_> {
             "maximumConnections" if found.is_one_of(&[AMQP, AMQPS]) => Omitted(format!(
                 "this port also serves AMQP 0-9-1; {CONNECTIONS} limits both"
             )),
-            "maximumConnections" => match value.parse::<u32>() {
-                Ok(count @ 1..) => {
-                    self.insert(CONNECTIONS, found.listener, i64::from(count), connector);
-                    Taken(CONNECTIONS.into())
-                }
-                Ok(0) | Err(_) => Refused("it must be a number above 0".into()),
-            },
+            "maximumConnections" => Refused("it must be a number above 0".into()),
             _ => CATALOG
                 .outcome(&format!("option.{name}"), value)
                 .unwrap_or_else(|| {
@@ -201,6 +221,32 @@ impl XmlTranslator<'_> {
                         false => Omitted(unknown),
                     }
                 }),
+        }
+    }
+
+    /// The ports of one listener share a limit, which is the sum of theirs.
+    pub(super) fn limit_connections(&mut self, served: &[ConnectorOptions<'_>]) {
+        for options in served {
+            let Some((written, _)) = &options.connections_max else {
+                continue;
+            };
+            let alike = served.iter().filter(|it| it.listener == options.listener);
+            let counts = alike.map(|it| Some(i64::from(it.connections_max.as_ref()?.1)));
+            let outcome = match counts.sum::<Option<i64>>() {
+                Some(sum) => {
+                    self.insert(
+                        CONNECTIONS,
+                        options.listener,
+                        Value::from(sum),
+                        options.connector,
+                    );
+                    Taken(CONNECTIONS.into())
+                }
+                None => {
+                    Omitted("the connectors of one kind share a limit, and another has none".into())
+                }
+            };
+            options.report(written, outcome);
         }
     }
 

@@ -121,26 +121,54 @@ impl<'a> Placeholders<'a> {
         self.of_system.get(name).map(|it| &*it.value)
     }
 
-    /// The value of an attribute. The error has no part of a value, only the name of a placeholder.
-    pub fn resolve(&self, written: &str) -> Result<String, String> {
-        let value = self.expand(written, 0)?;
-        if value.contains("#{") && value.contains('}') {
-            return Err("Troika evaluates no expression of Spring; use a placeholder".into());
-        }
-        if value.contains(char::REPLACEMENT_CHARACTER) {
-            return Err("it is not in the encoding that the file declares".into());
-        }
-        check_clear(&value)?;
-        Ok(value)
+    /// A system property, or else a variable.
+    pub fn outside_files(&self, name: &str) -> Option<String> {
+        let value = self.system_property(name).map(String::from);
+        value.or_else(|| (self.surroundings.variable)(name))
     }
 
-    fn expand(&self, mut rest: &str, depth: usize) -> Result<String, String> {
-        self.work_bytes.set(self.work_bytes.get() + rest.len() + 1);
+    /// Replaces each expression like `#{systemEnvironment['NAME'] ?: 'default'}`. Others stay.
+    fn look_up_expressions(&self, text: &str) -> Result<String, String> {
+        let (mut value, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once("#{")
+            && let Some((expression, after)) = after.split_once('}')
+            && let Some((source, name, default)) = parse_lookup(expression)
+        {
+            let found = match source {
+                "systemEnvironment" => (self.surroundings.variable)(name),
+                "systemProperties" => self.system_property(name).map(String::from),
+                _ => break,
+            };
+            let found = found.or(default.map(String::from));
+            let found = found.ok_or_else(|| format!("{source} has no {name}"))?;
+            self.count_work(found.len())?;
+            value.extend([before, &found]);
+            rest = after;
+        }
+        Ok(value + rest)
+    }
+
+    fn count_work(&self, bytes: usize) -> Result<(), String> {
+        self.work_bytes.set(self.work_bytes.get() + bytes + 1);
         if self.work_bytes.get() > WORK_BYTES_MAX {
             return Err(format!(
                 "the placeholders of the file expand to more than {WORK_BYTES_MAX} bytes"
             ));
         }
+        Ok(())
+    }
+
+    /// The value of an attribute. The error has no part of a value, only the name of a placeholder.
+    pub fn resolve(&self, written: &str) -> Result<String, String> {
+        checked(self.look_up_expressions(&self.expand(written, 0)?)?)
+    }
+
+    pub fn resolve_without_expressions(&self, written: &str) -> Result<String, String> {
+        checked(self.expand(written, 0)?)
+    }
+
+    fn expand(&self, mut rest: &str, depth: usize) -> Result<String, String> {
+        self.count_work(rest.len())?;
         if depth > NESTING_MAX {
             return Err(format!(
                 "placeholders refer to each other more than {NESTING_MAX} deep, or in a circle"
@@ -168,11 +196,7 @@ impl<'a> Placeholders<'a> {
     fn find(&self, name: &str) -> Result<Option<String>, String> {
         let (value, encryptor) = match self.of_files.get(name) {
             Some((value, encryptor)) => (Some(value.clone()), encryptor),
-            None => {
-                let value = self.system_property(name).map(String::from);
-                let value = value.or_else(|| (self.surroundings.variable)(name));
-                (value, &self.first_encryptor)
-            }
+            None => (self.outside_files(name), &self.first_encryptor),
         };
         match (value, encryptor) {
             (Some(value), Some(encryptor)) => match self.decrypted(&value, encryptor) {
@@ -184,6 +208,18 @@ impl<'a> Placeholders<'a> {
     }
 }
 
+/// Refuses a value that still needs something.
+fn checked(value: String) -> Result<String, String> {
+    if value.contains("#{") && value.contains('}') {
+        return Err("Troika evaluates no expression of Spring; use a placeholder".into());
+    }
+    if value.contains(char::REPLACEMENT_CHARACTER) {
+        return Err("it is not in the encoding that the file declares".into());
+    }
+    check_clear(&value)?;
+    Ok(value)
+}
+
 /// Refuses a value that ActiveMQ would not decrypt either: its text must not become a password.
 pub(super) fn check_clear(value: &str) -> Result<(), String> {
     match encrypted_part(value) {
@@ -192,6 +228,25 @@ pub(super) fn check_clear(value: &str) -> Result<(), String> {
             .into()),
         None => Ok(()),
     }
+}
+
+/// The source, the name and the default of `source['name'] ?: 'default'`.
+fn parse_lookup(expression: &str) -> Option<(&str, &str, Option<&str>)> {
+    fn literal(text: &str) -> Option<&str> {
+        let text = text.trim();
+        let quoted = text.strip_prefix('\'').and_then(|it| it.strip_suffix('\''));
+        let is_number = !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+        quoted
+            .filter(|it| !it.contains('\''))
+            .or(is_number.then_some(text))
+    }
+    let (source, rest) = expression.split_once('[')?;
+    let (name, rest) = rest.split_once(']')?;
+    let default = match rest.trim() {
+        "" => None,
+        rest => Some(literal(rest.strip_prefix("?:")?)?),
+    };
+    Some((source.trim(), literal(name)?, default))
 }
 
 fn closing_brace(text: &str) -> Option<usize> {

@@ -3,7 +3,7 @@
 use toml::Table;
 
 use super::beans::NO_CLASSES;
-use super::element::XmlElement;
+use super::element::{USUAL, XmlElement};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{self, Count, Flag, Fraction, Signed};
 
@@ -48,6 +48,13 @@ impl XmlTranslator<'_> {
                         Some(false) | None => plugin.omit(
                             "persistent messages are always stored; let producers send others",
                         ),
+                    }
+                }
+                "discardingDLQBrokerPlugin" => {
+                    let drops_all = self.value_or_omit(plugin, "dropAll", Flag, USUAL);
+                    // Without `dropAll`, it drops only what `dropOnly` matches, and the catalog has it.
+                    if plugin.attribute("dropAll").is_none() || drops_all == Some(true.into()) {
+                        self.discard_dead_letters(plugin);
                     }
                 }
                 "bean" => plugin.refuse(&format!(

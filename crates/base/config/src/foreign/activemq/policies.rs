@@ -4,8 +4,8 @@ use toml::{Table, Value};
 
 use super::beans::NO_CLASSES;
 use super::element::{CONTAINER, USUAL, XmlElement};
-use super::translator::XmlTranslator;
-use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Text};
+use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Signed, Size, Text};
+use super::translator::{XmlTranslator, snake_case};
 
 const POLICIES: &str = "activemq.policies";
 
@@ -26,6 +26,16 @@ const ATTRIBUTES: &[(&str, XmlType)] = &[
     ("advisoryForFastProducers", Flag),
     ("advisoryWhenFull", Flag),
     ("includeBodyForAdvisory", Flag),
+];
+
+const DISPATCH: [(&str, XmlType); 7] = [
+    ("queuePrefetch", Size),
+    ("queueBrowserPrefetch", Size),
+    ("topicPrefetch", Size),
+    ("durableTopicPrefetch", Size),
+    ("usePrefetchExtension", Flag),
+    ("useConsumerPriority", Flag),
+    ("strictOrderDispatch", Flag),
 ];
 
 impl XmlTranslator<'_> {
@@ -67,9 +77,37 @@ impl XmlTranslator<'_> {
         }
     }
 
+    /// Lets all destinations discard their dead letters.
+    pub(super) fn discard_dead_letters(&mut self, plugin: &XmlElement) {
+        let known = self.settings.get(POLICIES).and_then(Value::as_array);
+        let mut entries = Vec::from_iter(
+            known
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_table)
+                .cloned(),
+        );
+        if entries
+            .iter()
+            .all(|it| it.contains_key("queue") || it.contains_key("topic"))
+        {
+            entries.push(Table::new());
+        }
+        let strategy = Table::from_iter([("strategy".to_owned(), "discarding".into())]);
+        for entry in &mut entries {
+            entry.insert("dead_letter".into(), strategy.clone().into());
+        }
+        self.set(POLICIES, entries, plugin);
+        plugin.take_whole(POLICIES);
+    }
+
     /// `collects`: the broker looks for idle destinations.
     fn policy(&self, entry: &XmlElement, collects: bool) -> Table {
         let mut table = self.table(entry, ATTRIBUTES, POLICIES);
+        for (name, kind) in DISPATCH {
+            let value = self.value_or_omit(entry, name, kind, POLICIES);
+            table.extend(value.map(|value| (snake_case(name), value)));
+        }
         // Like the second timeout, this is the spelling of old versions.
         let is_advised = self.value(entry, "advisdoryForFastProducers", Flag, POLICIES);
         table.extend(is_advised.map(|it| ("advisory_for_fast_producers".to_owned(), it)));
@@ -95,6 +133,14 @@ impl XmlTranslator<'_> {
         match &*part.name {
             // Its content is read with the network connectors.
             "networkBridgeFilterFactory" => return part.take(CONTAINER),
+            "slowConsumerStrategy" => {
+                // The catalog has the other strategies.
+                if let Some(chosen) = part.named("abortSlowAckConsumerStrategy").next() {
+                    part.take(CONTAINER);
+                    self.read_slow_ack(chosen, table);
+                }
+                return;
+            }
             "deadLetterStrategy"
             | "subscriptionRecoveryPolicy"
             | "pendingMessageLimitStrategy"
@@ -140,6 +186,30 @@ impl XmlTranslator<'_> {
             };
             table.extend(entry.map(|(key, value)| (key.to_owned(), value)));
         }
+    }
+
+    /// ActiveMQ marks a consumer as slow at one check, and ends it at a later one. Troika has the sum of these times.
+    fn read_slow_ack(&self, chosen: &XmlElement, table: &mut Table) {
+        chosen.take(POLICIES);
+        chosen.ignore_attributes("name", "it names an MBean");
+        let number = |name, usual| {
+            let value = self.value_or_omit(chosen, name, Signed, POLICIES);
+            value.and_then(|it| it.as_integer()).unwrap_or(usual)
+        };
+        let (silence, period) = (
+            number("maxTimeSinceLastAck", 30_000),
+            number("checkPeriod", 30_000),
+        );
+        let limits = [
+            number("maxSlowDuration", 30_000),
+            number("maxSlowCount", -1).saturating_mul(period.max(0)),
+        ];
+        if let Some(slowness) = limits.into_iter().filter(|ms| *ms > 0).min() {
+            let timeout = silence.max(0).saturating_add(slowness.max(period));
+            table.insert("slow_ack_timeout".into(), timeout.into());
+        }
+        let closes = self.value_or_omit(chosen, "abortConnection", Flag, POLICIES);
+        table.extend(closes.map(|it| ("slow_ack_closes_connection".to_owned(), it)));
     }
 
     fn recovery(&self, chosen: &XmlElement) -> Option<Table> {

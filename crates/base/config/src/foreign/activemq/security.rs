@@ -18,7 +18,7 @@ pub(super) const ANONYMOUS_GROUP: &str = "access.activemq_anonymous_group";
 const AUTHORIZATION: &str = "activemq.authorization";
 const GROUP_CLASS: &str = "org.apache.activemq.jaas.GroupPrincipal";
 
-/// The password and the groups of each user.
+/// The password and the groups of each user. The user of a certificate has an empty password.
 pub(super) type XmlUsers = BTreeMap<String, (String, Vec<String>)>;
 
 impl XmlTranslator<'_> {
@@ -36,8 +36,10 @@ impl XmlTranslator<'_> {
                 _ if is_second => plugin.refuse("there may be only one plugin of this kind"),
                 "simpleAuthenticationPlugin" => self.read_simple_authentication(plugin),
                 "jaasAuthenticationPlugin" => self.read_jaas(plugin),
+                "jaasCertificateAuthenticationPlugin" => self.read_certificate_plugin(plugin),
+                "jaasDualAuthenticationPlugin" => self.read_dual_plugin(plugin),
                 "authorizationPlugin" => self.read_authorization(plugin),
-                // The catalog refuses the others.
+                // The others are unknown, and so refused.
                 _ => {}
             }
         }
@@ -91,11 +93,14 @@ impl XmlTranslator<'_> {
                 .into_iter()
                 .chain(groups)
                 .collect();
-            self.settings.users.push(Table::from_iter([
+            let mut user = Table::from_iter([
                 ("name".to_owned(), Value::from(name)),
-                ("password".to_owned(), password.into()),
                 ("tags".to_owned(), tags.into()),
-            ]));
+            ]);
+            if !password.is_empty() {
+                user.insert("password".into(), password.into());
+            }
+            self.settings.users.push(user);
         }
     }
 

@@ -7,6 +7,7 @@ use super::options::ConnectorOptions;
 use super::translator::XmlTranslator;
 use super::translator::XmlType::Text;
 use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
+use crate::foreign::catalog::fulfilled;
 use crate::foreign::java_options::JavaProperty;
 use crate::foreign::java_tls::JavaTlsOffer;
 
@@ -181,9 +182,8 @@ impl XmlTranslator<'_> {
             );
             self.copy_location(context, "crlPath", "tls.client_revocations");
         } else {
-            let why =
-                "no connector asks clients for certificates; add needClientAuth=true to its uri";
-            context.omit_attributes("trustStore trustStorePassword crlPath", why);
+            let how = "as in ActiveMQ, no connector asks clients for certificates without needClientAuth=true";
+            context.mark_attributes("trustStore trustStorePassword crlPath", &fulfilled(how));
         }
     }
 

@@ -125,7 +125,7 @@ impl XmlTranslator<'_> {
     }
 
     /// Leaves the outcome of the attribute to the catalog.
-    fn has_flag(&self, element: &XmlElement, name: &str, value: bool) -> bool {
+    pub(super) fn has_flag(&self, element: &XmlElement, name: &str, value: bool) -> bool {
         let text = self.placeholders.resolve(element.written(name));
         text.is_ok_and(|text| Flag.parse(&text) == Ok(Some(value.into())))
     }
@@ -133,7 +133,10 @@ impl XmlTranslator<'_> {
     /// The folder `below` the one in an attribute. Earlier releases have started whatever its value was.
     fn store_folder(&self, element: &XmlElement, name: &str, below: &[&str]) -> Option<XmlStore> {
         let attribute = element.attribute(name)?;
-        let resolved = self.placeholders.resolve(&attribute.value);
+        // Earlier releases have kept the data elsewhere if the folder has an expression.
+        let resolved = self
+            .placeholders
+            .resolve_without_expressions(&attribute.value);
         let folder = resolved.and_then(|text| {
             let text = text.trim();
             match text.strip_prefix("file:") {

@@ -1,3 +1,4 @@
+mod applications;
 mod console;
 mod encrypted;
 mod ldap;
@@ -326,7 +327,6 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
             "<broker persistenceAdapter='#mine'/>".into(),
             "no reference",
         ),
-        ("<broker populateJMSXUserID='true'/>".into(), "JMSXUserID"),
         ("<beans/>".into(), "no <broker>"),
         ("<beans><broker/><broker/></beans>".into(), "one broker"),
         (
@@ -336,7 +336,7 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
         (with_plugins("<ref bean='guard'/>"), "<ref> is refused"),
         (
             with_plugins("<jaasDualAuthenticationPlugin/>"),
-            "only passwords",
+            "cannot read /b/conf/login.config",
         ),
         (
             with_plugins("<jaasAuthenticationPlugin/>"),

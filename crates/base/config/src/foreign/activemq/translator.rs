@@ -25,6 +25,8 @@ pub(super) enum XmlType {
     Flag,
     /// A negative number means "none" to ActiveMQ, and leaves our key unset.
     Count,
+    /// Fits 32 bits without a sign.
+    Size,
     Signed,
     Fraction,
     /// Like `64 mb`.
@@ -44,6 +46,12 @@ impl XmlType {
             },
             XmlType::Count if whole()? < 0 => return Ok(None),
             XmlType::Count | XmlType::Signed => whole()?.into(),
+            XmlType::Size => {
+                let size = word
+                    .parse::<u32>()
+                    .map_err(|_| "it must be a number that is not negative");
+                i64::from(size?).into()
+            }
             XmlType::Fraction => {
                 let number = word.parse::<f64>().ok().filter(|it| it.is_finite());
                 number.ok_or("it must be a number")?.into()
@@ -132,6 +140,24 @@ impl<'a> XmlTranslator<'a> {
                 None
             }
         }
+    }
+
+    /// Like [`XmlTranslator::value`], but leaves out a wrong value: earlier releases start whatever it is.
+    pub fn value_or_omit(
+        &self,
+        element: &XmlElement,
+        name: &str,
+        kind: XmlType,
+        ours: &str,
+    ) -> Option<Value> {
+        let attribute = element.attribute(name)?;
+        let text = self.placeholders.resolve(&attribute.value);
+        let value = text.and_then(|text| Ok(kind.parse(&text)?));
+        attribute.mark(match &value {
+            Ok(_) => KeyOutcome::Taken(ours.into()),
+            Err(why) => KeyOutcome::Omitted(why.clone()),
+        });
+        value.ok()?
     }
 
     pub fn text(&self, element: &XmlElement, name: &str, ours: &str) -> Option<String> {

@@ -18,7 +18,8 @@ fn users(config: &ServerConfig) -> Vec<String> {
         Some(PasswordConfig::Clear(password)) => {
             format!("{}:{password} {}", user.name, user.tags.join(" "))
         }
-        other => panic!("{other:?}"),
+        Some(PasswordConfig::Hash(hash)) => format!("{}:{hash} {}", user.name, user.tags.join(" ")),
+        None => panic!("{} has no password", user.name),
     };
     config.users.iter().map(line).collect()
 }
@@ -40,6 +41,11 @@ fn the_default_users_exist_only_while_the_realm_has_them() {
             &["ops:password console administrator"],
         ),
         ("admin: MD5:0123, admin", false, &[]),
+        (
+            "ops: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69, admin",
+            false,
+            &["ops:md5$$Xr4ilOzQ4PCOq3aQ0qbuaQ console administrator"],
+        ),
     ] {
         let found = config(XML, &[("jetty.xml", &jetty), ("realm", realm)]);
         assert_eq!(
@@ -53,17 +59,116 @@ fn the_default_users_exist_only_while_the_realm_has_them() {
     }
     let ldap = "<beans><bean class='x.LdapLoginService'/><bean class='x.Constraint'/></beans>";
     assert!(!config(XML, &[("jetty.xml", ldap)]).access.default_users);
-    let secured = XML.replace("<broker/>", &with_plugins(ANN));
-    assert_eq!(
-        config(
-            &secured,
-            &[("jetty.xml", &jetty), ("realm", "ops: o, admin")]
-        )
-        .users
-        .len(),
-        1
-    );
     assert!(refusal(XML, &[("jetty.xml", "<beans>")]).contains("jetty.xml: it ends before"));
+}
+
+#[test]
+fn beside_a_plugin_the_realm_has_users_of_its_own() {
+    let (secured, jetty) = (
+        XML.replace("<broker/>", &with_plugins(ANN)),
+        format!("<beans>{REALM}</beans>"),
+    );
+    for (realm, expected) in [
+        (
+            "ann: other, admin",
+            "ann@console:other console administrator http-only",
+        ),
+        (
+            "ann: sesame, user",
+            "ann@console:sesame console http-only activemq-only",
+        ),
+    ] {
+        let found = config(&secured, &[("jetty.xml", &jetty), ("realm", realm)]);
+        assert_eq!(users(&found), ["ann:sesame activemq-only", expected]);
+        assert!(!found.http.activemq_only_users && !found.access.activemq_anonymous);
+    }
+    // Without the realm, nothing tells who may use the port.
+    let found = config(&secured, &[("jetty.xml", &jetty)]);
+    assert_eq!(found.users.len(), 1);
+    assert!(!found.listeners.has_own_hosts(ListenerName::ActivemqApi));
+}
+
+#[test]
+fn the_role_that_jolokia_needs_may_monitor() {
+    for (path, expected) in [
+        ("/admin/*", "bob:b console monitoring"),
+        ("/api/jolokia/*", "bob:b console"),
+    ] {
+        let mapping = |id: &str, paths: &str| {
+            format!(
+                "<bean class='x.ConstraintMapping'><property name='constraint' ref='{id}'/>\
+                 <property name='pathSpec' value='{paths}'/></bean>"
+            )
+        };
+        let jetty = format!(
+            "<beans><bean id='all' class='x.Constraint'><property name='roles' value='user,admin'/></bean>\
+             <bean id='few' class='x.Constraint'><property name='roles' value='admin'/></bean>{}{}</beans>",
+            mapping("all", "/api/*,*.jsp"),
+            mapping("few", path)
+        );
+        let files = [
+            ("jetty.xml", &*jetty),
+            ("jetty-realm.properties", "bob: b, user"),
+        ];
+        assert_eq!(users(&config(XML, &files)), [expected]);
+    }
+}
+
+#[test]
+fn the_port_of_the_console_has_the_host_of_jetty() {
+    for (bean, host, expected) in [
+        ("", "0.0.0.0", "0.0.0.0:8161"),
+        ("", "10.0.0.1", "localhost:8161 10.0.0.1:8161"),
+        ("", "127.0.0.1", "localhost:8161"),
+        (
+            "<bean class='x.InetAccessHandler'/>",
+            "0.0.0.0",
+            "localhost:8161",
+        ),
+    ] {
+        let jetty = format!(
+            "<beans>{REALM}{bean}<bean id='jettyPort'><property name='host' value='{host}'/></bean></beans>"
+        );
+        let found = config(XML, &[("jetty.xml", &jetty), ("realm", "ops: o, admin")]);
+        let (listeners, api) = (&found.listeners, ListenerName::ActivemqApi);
+        let ports = [(api, listeners.activemq_api, listeners.hosts(api))].into_iter();
+        let ports = ports.chain(listeners.further_ports());
+        let ports = Vec::from_iter(ports.map(|(_, port, hosts)| format!("{}:{port}", hosts[0])));
+        assert_eq!(ports.join(" "), expected);
+        assert_eq!(
+            found.access.loopback_users.is_empty(),
+            expected != "localhost:8161"
+        );
+    }
+    assert!(
+        !config(XML, &[])
+            .listeners
+            .has_own_hosts(ListenerName::ActivemqApi)
+    );
+}
+
+#[test]
+fn own_settings_keep_the_console_on_this_machine() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("activemq.xml");
+    std::fs::write(&file, XML).unwrap();
+    std::fs::write(
+        folder.path().join("jetty.xml"),
+        "<beans><bean id='jettyPort'/></beans>",
+    )
+    .unwrap();
+    for (own, expected) in [
+        ("", "0.0.0.0"),
+        ("access.activemq_anonymous = false", "localhost"),
+        ("listeners.bind = '::1'", "::1"),
+    ] {
+        let text = format!("activemq.file = {file:?}\n{own}");
+        let found = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+        assert_eq!(
+            found.listeners.hosts(ListenerName::ActivemqApi)[0].to_string(),
+            expected
+        );
+    }
 }
 
 #[test]

@@ -1,0 +1,242 @@
+//! What applications notice: connectors with their options, dispatch, dead letters and placeholders.
+
+use std::path::Path;
+
+use super::{ANN, config, read, refusal, with_connectors};
+use crate::activemq::DeadLetterKind;
+use crate::foreign::KeyOutcome;
+use crate::{ListenerName, ServerConfig};
+
+/// The keys that are left out, or taken with a change.
+fn differences(xml: &str) -> Vec<String> {
+    let keys = read(xml.as_bytes(), &[]).unwrap().keys.into_iter();
+    let lost =
+        keys.filter(|it| matches!(it.outcome, KeyOutcome::Omitted(_) | KeyOutcome::Changed(_)));
+    lost.map(|it| it.key).collect()
+}
+
+fn further(config: &ServerConfig) -> Vec<String> {
+    let ports = config.listeners.further_ports();
+    ports
+        .map(|(name, port, hosts)| format!("{name}={}:{port}", hosts[0]))
+        .collect()
+}
+
+fn with_entries(entries: &str, rest: &str) -> String {
+    format!(
+        "<broker><destinationPolicy><policyMap><policyEntries>{entries}</policyEntries></policyMap>\
+         </destinationPolicy>{rest}</broker>"
+    )
+}
+
+#[test]
+fn every_connector_has_its_port_and_its_host() {
+    let uris = [
+        "tcp://127.0.0.1:1?maximumConnections=5",
+        "nio://0.0.0.0:2?maximumConnections=6",
+        "stomp://0.0.0.0:3",
+        "stomp+nio://127.0.0.1:4",
+        "vm://localhost",
+    ];
+    let xml = with_connectors(&uris, "");
+    assert_eq!(differences(&xml), [""; 0]);
+    let found = config(&xml, &[]);
+    assert_eq!(further(&found), ["openwire=0.0.0.0:2", "stomp=localhost:4"]);
+    assert_eq!(
+        found.listeners.connections_max(ListenerName::Openwire),
+        Some(11)
+    );
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("activemq.xml");
+    std::fs::write(&file, xml).unwrap();
+    for own in ["bind", "bind_of.openwire"] {
+        let text = format!("activemq.file = {file:?}\nlisteners.{own} = '::1'");
+        let found = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+        assert_eq!(further(&found)[0], "openwire=::1:2");
+    }
+}
+
+#[test]
+fn a_further_connector_never_has_weaker_tls_than_it_asks_for() {
+    let context = "<sslContext><sslContext keyStore='k' trustStore='t'/></sslContext>";
+    let uris = [
+        "ssl://h:1",
+        "nio+ssl://h:2?needClientAuth=false",
+        "ssl://h:3?transport.needClientAuth=true",
+    ];
+    let xml = with_connectors(&uris, context);
+    assert_eq!(further(&config(&xml, &[])), ["openwires=h:2"]);
+    assert_eq!(differences(&xml), ["<transportConnector>"]);
+}
+
+#[test]
+fn each_port_has_the_times_of_its_connector() {
+    let uris = [
+        "tcp://h:1?wireFormat.maxInactivityDuration=0&amp;allowLinkStealing=true",
+        "nio://h:2",
+        "stomp://h:3?transport.hbGracePeriodMultiplier=1.5&amp;transport.defaultHeartBeat=5000,0",
+        "ws://h:4",
+        "auto://h:5?transport.useInactivityMonitor=false&amp;wireFormat.maxInactivityDuration=7",
+    ];
+    let xml = with_connectors(&uris, "");
+    assert_eq!(differences(&xml), [""; 0]);
+    let found = config(&xml, &[]).openwire;
+    let of_openwire = |port| {
+        let options = found.connector(port);
+        (options.max_inactivity_duration, options.allow_link_stealing)
+    };
+    assert_eq!(
+        [1, 2, 5, 9].map(of_openwire),
+        [(0, true), (30_000, false), (0, false), (0, true)]
+    );
+    let of_stomp = |port| {
+        let options = found.connector(port);
+        (
+            options.heart_beat_grace_percent,
+            options.default_heart_beat[0],
+        )
+    };
+    assert_eq!(
+        [3, 4, 5, 9].map(of_stomp),
+        [(150, 5000), (100, 0), (0, 0), (150, 5000)]
+    );
+    let wrong = with_connectors(&["stomp://h:1?transport.defaultHeartBeat=often"], "");
+    assert_eq!(differences(&wrong).len(), 1);
+}
+
+#[test]
+fn a_policy_has_its_prefetch_and_its_limit_for_slow_consumers() {
+    let entry = "<policyEntry queue='>' queuePrefetch='1' topicPrefetch='many' usePrefetchExtension='false'>\
+        <slowConsumerStrategy><abortSlowAckConsumerStrategy maxTimeSinceLastAck='5000' abortConnection='true'/>\
+        </slowConsumerStrategy></policyEntry>";
+    let xml = with_entries(entry, "");
+    assert_eq!(differences(&xml), ["topicPrefetch of <policyEntry>"]);
+    let policy = &config(&xml, &[]).activemq.policies[0];
+    assert_eq!(
+        (policy.queue_prefetch, policy.use_prefetch_extension),
+        (Some(1), Some(false))
+    );
+    assert_eq!(
+        (policy.slow_ack_timeout, policy.slow_ack_closes_connection),
+        (Some(35_000), Some(true))
+    );
+}
+
+#[test]
+fn the_plugin_discards_the_dead_letters_of_all_destinations() {
+    for (attributes, discarding) in [
+        ("", 3),
+        ("dropAll='true'", 3),
+        ("dropAll='false' dropOnly='a'", 0),
+    ] {
+        let plugin = format!("<plugins><discardingDLQBrokerPlugin {attributes}/></plugins>");
+        let xml = with_entries("<policyEntry queue='a'/>", &plugin);
+        let policies = config(&xml, &[]).activemq.policies;
+        let strategies = policies
+            .iter()
+            .filter_map(|it| Some(it.dead_letter.as_ref()?.strategy));
+        assert_eq!(
+            Vec::from_iter(strategies),
+            vec![DeadLetterKind::Discarding; discarding]
+        );
+        assert_eq!(differences(&xml).is_empty(), discarding > 0);
+    }
+}
+
+#[test]
+fn the_broker_names_senders_and_drops_advisories_but_opens_no_port_for_jmx() {
+    let xml = format!(
+        "<broker populateJMSXUserID='true' advisorySupport='false'><plugins>{ANN}<loggingBrokerPlugin/></plugins>\
+         <managementContext><managementContext createConnector='false'/></managementContext></broker>"
+    );
+    let found = config(&xml, &[]).openwire;
+    assert!(found.populate_user_id && !found.advisory_support);
+    assert_eq!(differences(&xml), [""; 0]);
+    let with_port = xml.replace("createConnector='false'", "createConnector='true'");
+    assert_eq!(differences(&with_port), ["<managementContext>"]);
+}
+
+#[test]
+fn a_value_can_come_from_outside_the_files() {
+    let named = |name: &str| format!("<broker brokerName=\"{name}\"/>");
+    for (written, expected) in [
+        (
+            "a#{systemEnvironment['FROM_SHELL']}#{ systemProperties['from.java'] }",
+            "a78",
+        ),
+        (
+            "#{systemEnvironment['OTHER'] ?: 'b'}#{systemProperties['other']?:9}",
+            "b9",
+        ),
+    ] {
+        assert_eq!(config(&named(written), &[]).activemq.broker_name, expected);
+    }
+    assert!(refusal(&named("#{systemEnvironment['OTHER']}"), &[]).contains("has no OTHER"));
+    assert!(refusal(&named("#{other['a']}"), &[]).contains("no expression"));
+    for (mode, expected) in [("OVERRIDE", "7"), ("FALLBACK", "1")] {
+        let xml = format!(
+            "<beans><property-placeholder location='p' system-properties-mode='{mode}'/>{}</beans>",
+            named("${FROM_SHELL}")
+        );
+        assert_eq!(
+            config(&xml, &[("p", "FROM_SHELL=1")]).activemq.broker_name,
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_certificate_has_the_groups_of_its_line() {
+    let module = |class: &str, kind: &str| {
+        let prefix = "org.apache.activemq.jaas";
+        format!(
+            "{prefix}.{class}LoginModule required {prefix}.{kind}.user={kind} {prefix}.{kind}.group=groups;"
+        )
+    };
+    let domains = format!(
+        "plain {{ {} }}; tls {{ {} }};",
+        module("Properties", "properties"),
+        module("TextFileCertificate", "textfiledn")
+    );
+    let files = [
+        ("login.config", &*domains),
+        ("properties", "bob=sesame"),
+        (
+            "textfiledn",
+            "ann=CN=ann, O=\"Shop, Inc.\"\nbob=sesame\ncy=CN=cy,O=never\nall=/CN=.*/",
+        ),
+        ("groups", "shop=ann,bob"),
+    ];
+    let xml = |plugin: &str, uri: &str| {
+        let context = "<sslContext><sslContext keyStore='k' trustStore='t'/></sslContext>";
+        with_connectors(
+            &[&format!("{uri}://h:1?needClientAuth=true")],
+            &format!("{context}<plugins><{plugin}/></plugins>"),
+        )
+    };
+    let dual = "jaasDualAuthenticationPlugin configuration='plain' sslConfiguration='tls'";
+    let ann = ("CN=ann,O=Shop\\, Inc.", false);
+    for (plugin, expected) in [
+        (
+            "jaasCertificateAuthenticationPlugin configuration='tls'",
+            &[ann][..],
+        ),
+        (dual, &[("bob", true), ann]),
+    ] {
+        let found = config(&xml(plugin, "ssl"), &files);
+        let users = found
+            .users
+            .iter()
+            .map(|it| (&*it.name, it.password.is_some()));
+        assert_eq!(Vec::from_iter(users), expected);
+        assert!(
+            found
+                .users
+                .iter()
+                .all(|it| it.tags == ["activemq-only", "group:shop"])
+        );
+        assert!(found.openwire.certificate_only && !found.access.activemq_anonymous);
+    }
+    assert!(refusal(&xml(dual, "mqtt+ssl"), &files).contains("would get in with a password"));
+}
