@@ -13,13 +13,12 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use toml::{Table, Value};
 
 use super::console::clear_password;
-use super::jasypt::from_hexadecimal;
 use super::jetty::{JettyConsole, JettyRealm};
 use super::security::XmlUsers;
 use super::translator::{XmlTranslator, parts};
 use crate::activemq::{CONSOLE_SUFFIX, CONSOLE_TAG, HTTP_ONLY_TAG};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Taken};
-use crate::password::{is_hash, verify};
+use crate::password::verify;
 
 const REALM_FILE: &str = "jetty-realm.properties";
 /// Whether the users of the broker may use the console's port.
@@ -35,8 +34,9 @@ fn passes(roles: &[String], wanted: &BTreeSet<String>) -> bool {
 
 /// Our text for Jetty's `MD5:…`, which has no salt.
 fn md5_hash(text: &str) -> Option<String> {
-    let digest = from_hexadecimal(text.strip_prefix("MD5:")?)?;
-    Some(format!("md5$${}", STANDARD_NO_PAD.encode(digest))).filter(|it| is_hash(it))
+    let digits = text.strip_prefix("MD5:").filter(|it| it.len() == 32)?;
+    let digest = u128::from_str_radix(digits, 16).ok()?.to_be_bytes();
+    Some(format!("md5$${}", STANDARD_NO_PAD.encode(digest)))
 }
 
 impl XmlTranslator<'_> {
