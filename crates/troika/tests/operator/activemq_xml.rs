@@ -29,7 +29,9 @@ impl ActivemqFolder {
             "activemq.xml",
             &format!("<beans>{broker}<import resource='jetty.xml'/></beans>"),
         );
-        let port = format!("<bean id='jettyPort'><property name='port' value='{web}'/></bean>");
+        let host = "<property name='host' value='127.0.0.1'/>";
+        let port =
+            format!("<bean id='jettyPort'>{host}<property name='port' value='{web}'/></bean>");
         folder.write("jetty.xml", &format!("<beans>{port}</beans>"));
         folder
     }

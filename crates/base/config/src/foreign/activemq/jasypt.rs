@@ -140,7 +140,7 @@ impl JasyptEncryptor {
     }
 }
 
-pub(super) fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
+fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
     let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     (0..text.len()).step_by(2).map(byte).collect()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::topology::{Topology, UserOrigin, UserSpec};
-use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
+use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX, HTTP_ONLY_TAG};
 use config::logins::{BackendKind, ChainStep};
 use config::password;
 use config::trust::{Trust, with_remedy};
@@ -25,6 +25,7 @@ use crate::reactor::frontend_panics::CAUSED_A_PANIC;
 use crate::setup::default_logins::is_secured;
 
 pub(super) const ACTIVEMQ_ONLY: &str = "the user has the tag activemq-only";
+pub(super) const HTTP_ONLY: &str = "the user has the tag http-only";
 pub(super) const NO_STORED_USERS: &str =
     "it needs a stored user, and logins.backends lacks internal";
 
@@ -138,6 +139,11 @@ impl Authenticator<'_> {
         };
         if user.is_disabled {
             return Err(DISABLED.into());
+        }
+        // The HTTP APIs open sessions for the users whom they have verified.
+        let is_verified = matches!(credentials, Credentials::Verified { .. });
+        if !is_verified && user.tags.iter().any(|tag| &**tag == HTTP_ONLY_TAG) {
+            return Err(HTTP_ONLY.into());
         }
         if !is_of_activemq(peer) && user.tags.iter().any(|tag| &**tag == ACTIVEMQ_ONLY_TAG) {
             return Err(ACTIVEMQ_ONLY.into());

@@ -5,14 +5,16 @@
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use config::activemq::ACTIVEMQ_ONLY_TAG;
+use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
 use gateway::access::{
     Credentials, Denied, Login, RightsAsker, RightsDecision, RightsQuestion, User,
 };
 use gateway::frontend::Peer;
 use logins::{Chain, ChainResult, LoginAttempt, LoginService, Secret};
 
-use super::authenticator::{ACTIVEMQ_ONLY, Authenticator, NO_STORED_USERS, is_of_activemq};
+use super::authenticator::{
+    ACTIVEMQ_ONLY, Authenticator, HTTP_ONLY, NO_STORED_USERS, is_of_activemq,
+};
 use super::chained::{self, StoredPassword};
 use super::{LoginRefusal, finish_login};
 use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
@@ -181,6 +183,7 @@ impl Authenticator<'_> {
         let remote = &self.rules.remote;
         let checked = match !is_of_activemq(peer) && admission.user.has_tag(ACTIVEMQ_ONLY_TAG) {
             true => Err(ACTIVEMQ_ONLY.into()),
+            false if admission.user.has_tag(HTTP_ONLY_TAG) => Err(HTTP_ONLY.into()),
             false => {
                 chained::check_admitted(&admission, &login.password, self.topology, remote, from)
             }
