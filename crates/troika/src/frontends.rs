@@ -182,7 +182,10 @@ fn interceptors(config: &ServerConfig, node: &NodeIdentity) -> Interceptors {
 }
 
 fn amqp10_settings(config: &ServerConfig, node: &NodeIdentity) -> Amqp10Settings {
+    let limits = config.listeners.amqp10_connections_of.iter();
+    let limits = limits.filter_map(|(name, max)| Some((config.listeners.port(name)?, *max)));
     Amqp10Settings {
+        port_limits: limits.collect(),
         amqp: config.amqp.clone(),
         interceptors: interceptors(config, node),
         node_name: node.name.clone(),

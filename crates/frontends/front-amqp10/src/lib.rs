@@ -46,7 +46,7 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
-use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
+use gateway::frontend::{CloseMode, Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
 use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
@@ -123,6 +123,16 @@ impl Service for Amqp10Frontend {
         let connection = Amqp10Connection::default();
         let slot = Amqp10Slot { connection, client };
         self.shell.insert(session, slot);
+        let mut limits = self.shared.settings.port_limits.iter();
+        let is_exceeded = |max: usize| {
+            let all = self.shell.iter();
+            all.len() > max && all.filter(|it| it.client.peer.local == peer.local).count() > max
+        };
+        if limits.any(|(port, max)| *port == peer.local.port() && is_exceeded(*max)) {
+            let reason = "there are as many as listeners.amqp10_connections_of allows";
+            cx.connections.set_end_reason(session, reason);
+            cx.connections.close(session, CloseMode::Now);
+        }
     }
 
     fn read(

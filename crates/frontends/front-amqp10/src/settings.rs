@@ -29,6 +29,8 @@ pub struct Amqp10Settings {
     /// Also the server's container id.
     pub node_name: String,
     pub interceptors: Interceptors,
+    /// Ports, each with the number of connections that it may have at one address.
+    pub port_limits: Vec<(u16, usize)>,
     /// Links per connection.
     pub links_max: usize,
     /// A user's share of the unfinished messages of all connections, unless a single message may be larger.
@@ -41,6 +43,7 @@ impl Default for Amqp10Settings {
             amqp: AmqpConfig::default(),
             node_name: "rabbit@localhost".into(),
             interceptors: Interceptors::default(),
+            port_limits: Vec::new(),
             links_max: 65_536,
             user_unfinished_bytes_max: 1 << 30,
         }

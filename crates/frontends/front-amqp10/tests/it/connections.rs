@@ -171,3 +171,19 @@ fn a_stopping_server_closes_its_connections() {
     node.stop();
     assert_eq!(peer.read(node), "close amqp:connection:forced");
 }
+
+#[test]
+fn a_port_can_have_a_limit_of_its_own() {
+    let node = &mut node_with(Amqp10Settings {
+        port_limits: vec![(5672, 2), (5671, 1)],
+        ..Amqp10Settings::default()
+    });
+    let sessions = [(); 3].map(|()| Amqp10Peer::connect(node).session);
+    assert_eq!(
+        sessions.map(|it| node.closing(it).is_some()),
+        [false, false, true]
+    );
+    sessions[1..].iter().for_each(|it| node.disconnect(*it));
+    let next = Amqp10Peer::open(node).session;
+    assert!(node.closing(next).is_none());
+}

@@ -15,6 +15,8 @@ use crate::keys::bounds;
 use crate::openwire::FRAME_SIZE_MAX;
 
 const CONNECTIONS: &str = "listeners.connections_of";
+/// For the ports that also serve AMQP 0-9-1, which the file does not limit.
+const AMQP10_CONNECTIONS: &str = "listeners.amqp10_connections_of";
 const FRAME_SIZE: &str = "openwire.max_frame_size";
 
 /// The options of AMQP 1.0 with their keys, and how many of their units are one of the key's.
@@ -203,9 +205,18 @@ impl XmlTranslator<'_> {
             }
             "enabledProtocols" => found.offer.allow_protocols(&list()),
             "enabledCipherSuites" => found.offer.allow_suites(&list()),
-            "maximumConnections" if found.is_one_of(&[AMQP, AMQPS]) => Omitted(format!(
-                "this port also serves AMQP 0-9-1; {CONNECTIONS} limits both"
-            )),
+            "maximumConnections" if found.is_one_of(&[AMQP, AMQPS]) => match value.parse::<u32>() {
+                Ok(count @ 1..) => {
+                    self.insert(
+                        AMQP10_CONNECTIONS,
+                        found.listener,
+                        i64::from(count),
+                        connector,
+                    );
+                    Taken(AMQP10_CONNECTIONS.into())
+                }
+                Ok(0) | Err(_) => Omitted("it must be a number above 0".into()),
+            },
             "maximumConnections" => Refused("it must be a number above 0".into()),
             _ => CATALOG
                 .outcome(&format!("option.{name}"), value)

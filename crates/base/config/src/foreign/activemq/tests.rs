@@ -168,6 +168,10 @@ fn amqp_connectors_become_the_listeners_of_amqp() {
     let shared = of(&["amqp://0.0.0.0:5672?maximumConnections=7"]).listeners;
     let usual = crate::ListenerName::Amqp;
     assert_eq!(
+        Vec::from_iter(shared.amqp10_connections_of.iter()),
+        [(usual, &7)]
+    );
+    assert_eq!(
         (shared.port(name), shared.connections_max(usual)),
         (None, None)
     );
