@@ -25,7 +25,8 @@ use crate::peers::install;
 use crate::root;
 
 pub const USAGE: &str =
-    "       cargo xtask differential amqp|http|activemq|stomp|stomp-activemq|files [--record] [--only TEXT] [--troika FILE]
+    "       cargo xtask differential amqp|http|activemq|stomp|stomp-activemq [--record] [--only TEXT] [--troika FILE]
+       cargo xtask differential files [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
        cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
        cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]

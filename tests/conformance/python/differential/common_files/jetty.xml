@@ -1,6 +1,7 @@
 <!-- ActiveMQ's APIs for the role `operator`, whose users are in `jetty-realm.properties`. -->
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
-       xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd">
+       xsi:schemaLocation="http://www.springframework.org/schema/beans
+                           http://www.springframework.org/schema/beans/spring-beans.xsd">
   <bean id="realm" class="org.eclipse.jetty.security.HashLoginService">
     <property name="name" value="twin"/>
     <property name="config" value="${activemq.conf}/jetty-realm.properties"/>
@@ -16,7 +17,9 @@
   <bean id="guard" class="org.eclipse.jetty.security.ConstraintSecurityHandler">
     <property name="handler" ref="api"/>
     <property name="loginService" ref="realm"/>
-    <property name="authenticator"><bean class="org.eclipse.jetty.security.authentication.BasicAuthenticator"/></property>
+    <property name="authenticator">
+      <bean class="org.eclipse.jetty.security.authentication.BasicAuthenticator"/>
+    </property>
     <property name="constraintMappings">
       <list>
         <bean class="org.eclipse.jetty.security.ConstraintMapping">
