@@ -152,6 +152,7 @@ pub fn settings(words: &mut TranscriptWords<'_>) -> AmqpSettings {
     ] {
         *limit = words.numbered(name).unwrap_or(*limit);
     }
+    settings.amqp.default_consumer_prefetch = words.numbered("prefetch").unwrap_or(0);
     settings
 }
 

@@ -139,7 +139,13 @@ pub(super) fn set_vhost(handle: &ControlHandle, change: &VhostChange) -> Result<
             change.name
         )));
     }
-    let mut spec = known.unwrap_or_else(|| NamespaceSpec::new(&*change.name));
+    let mut spec = match known {
+        Some(known) => known,
+        None => NamespaceSpec {
+            queue_type: handle.ask(server::setup::vhosts::TakeNewQueueType)?,
+            ..NamespaceSpec::new(&*change.name)
+        },
+    };
     if let Some(description) = &change.description {
         spec.description = description.as_str().into();
     }

@@ -98,5 +98,7 @@ fn read<'d>(
         vhost: topology.namespace_name(namespace).to_owned(),
         broker_groups: handle.ask(CountBrokerGroups)?.max(1),
     });
+    let definitions =
+        definitions.with_queue_type(handle.ask(server::setup::vhosts::TakeNewQueueType)?);
     Ok(definitions.with_password_rule(handle.ask(TakePasswordRule)?))
 }

@@ -43,6 +43,7 @@ mod client_refusal;
 mod columns;
 mod connections;
 mod console;
+mod cors;
 mod declaration;
 mod definitions;
 mod destinations;

@@ -11,6 +11,7 @@ use config::HttpConfig;
 use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 
+use super::cors::CorsPolicy;
 use super::reply::ApiError;
 use super::{activemq, probes};
 
@@ -21,6 +22,7 @@ pub(super) struct PortSite {
     /// What the routes have in its place.
     inner: &'static str,
     headers: Vec<(HeaderName, HeaderValue)>,
+    cors: Option<CorsPolicy>,
     /// At ActiveMQ's port, it answers the paths that are not ActiveMQ's.
     console: Option<Box<PortSite>>,
 }
@@ -32,6 +34,7 @@ impl PortSite {
             outer: String::new(),
             inner: "",
             headers: Vec::new(),
+            cors: None,
             console: None,
         }
     }
@@ -51,6 +54,7 @@ impl PortSite {
         PortSite {
             outer: config.path_prefix.as_str().into(),
             headers: headers.collect(),
+            cors: CorsPolicy::of(config),
             ..PortSite::plain(router)
         }
     }
@@ -78,10 +82,19 @@ impl PortSite {
             _ if is_beside_console => redirect("/"),
             None => ApiError::no_object().into_reply().into_response(),
             Some(uri) => {
+                let cors = self
+                    .cors
+                    .as_ref()
+                    .filter(|_| uri.path().starts_with("/api/"));
+                let method = request.method().clone();
+                let grant = cors.map(|it| it.admit(&method, request.headers_mut()));
                 *request.uri_mut() = uri;
                 let routes = TowerToHyperService::new(self.router.clone());
                 let response = routes.call(request);
-                let Ok(response) = response.await;
+                let Ok(mut response) = response.await;
+                if let Some(grant) = grant {
+                    grant.add_to(response.headers_mut());
+                }
                 response
             }
         };

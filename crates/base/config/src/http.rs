@@ -5,9 +5,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use settings::{Setting, list, section};
+use settings::{Kind, Setting, list, section};
 
 use super::ConfigError;
+use super::listeners::check_origins;
 
 section! {
     pub struct HttpConfig {
@@ -19,6 +20,14 @@ section! {
         metrics_login: bool;
         /// A user with the tag `activemq-only` may use ActiveMQ's HTTP API, even without a tag for the console.
         activemq_only_users: bool = true;
+        /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.
+        metrics_per_object: bool;
+        /// These web pages, such as `https://shop.example`, may use the management API from a browser (CORS). `*`
+        /// admits all pages, but without the credentials that the browser has stored.
+        #[serde(with = "list")]
+        cors_origins: Vec<String>, kind(Kind::ORIGINS);
+        /// A browser may keep the answer to its preflight request this long.
+        cors_max_age: u32 = 1800, unit("seconds");
         /// A login at the console ends after this time.
         session_minutes: u64 = 12 * 60, range(1..), unit("minutes");
         /// The management API refuses a request with a larger body.
@@ -37,7 +46,14 @@ impl HttpConfig {
     /// RabbitMQ's default. Several bodies are in memory at the same time.
     pub const BODY_BYTES_MAX: usize = 20_000_000;
 
+    /// Whether `cors_origins` can have this text.
+    pub(crate) fn is_cors_origin(text: &str) -> bool {
+        text == "*" || check_origins("", &[text.into()]).is_ok()
+    }
+
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let named = self.cors_origins.iter().filter(|it| *it != "*");
+        check_origins("http.cors_origins", &Vec::from_iter(named.cloned()))?;
         let wrong = |text: String| Err(ConfigError::Value(text));
         let is_name = |name: &str| {
             let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '-';

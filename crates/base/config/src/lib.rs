@@ -437,7 +437,7 @@ impl ServerConfig {
             foreign.apply(in_files, &mut table)?;
             image.read_originals(&mut table, &mut unread, &mut foreign, launch)?;
         }
-        unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name, conf.is_some())));
+        unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name)));
         let is_image = table
             .get("rabbitmq")
             .is_some_and(|it| it.get("volume").is_some());
@@ -462,7 +462,10 @@ impl ServerConfig {
         let source = rabbitmq_plugins::rabbitmq_source(conf.as_deref(), &environment);
         let source = source.filter(|_| !keys::is_set(&table, "activemq.file"));
         trust_sources.is_like_rabbitmq = source.is_some() || node.is_some();
-        let translation = match source.or(node.map(|_| "rabbitmq-server".into())) {
+        let source = source.or(node.map(|_| "rabbitmq-server".into()));
+        let is_like_rabbitmq = source.is_some();
+        let plugins = foreign::rabbitmq::EnabledPlugins::of(conf.as_deref(), &environment);
+        let translation = match source {
             Some(place) => translation.with_rabbitmq_plugins(&table, &place),
             None => translation,
         };
@@ -486,7 +489,7 @@ impl ServerConfig {
         let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));
         let cookie = discovery::complete(&mut table, node, node_variables)?;
         if let Some(node) = node {
-            warnings.extend(node.fill(&mut table, is_image));
+            warnings.extend(node.fill(&mut table, is_image, &plugins));
         }
         match &image {
             Some(image) => foreign.share_volume(&table, image),
@@ -518,6 +521,7 @@ impl ServerConfig {
             config.keep_earlier_dialect();
         }
         config.rabbitmq.file = conf;
+        config.rabbitmq.is_in_its_place = is_like_rabbitmq;
         open_defaults.close(&mut config);
         if let Some(data) = &image {
             let notices = data.loss.iter().chain(&data.unused);
@@ -539,6 +543,7 @@ impl ServerConfig {
             .listeners
             .let_foreign_ports_yield(&own_ports, has_certificate);
         config.warnings.extend(closed);
+        config.let_unasked_ports_yield(&named_ports, &plugins);
         config.open_trusted_ports(has_bind, &named_ports);
         for port in config.broker.further_ports(config.listeners.remoting) {
             config.listeners.close_default_at(port);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
+use super::foreign::rabbitmq::EnabledPlugins;
 use super::{CLUSTER_PORT, ConfigError, NodeAddress, SecretKey};
 
 pub(crate) const COOKIE_FILE: &str = ".erlang.cookie";
@@ -198,9 +199,8 @@ impl RabbitmqNode {
     }
 
     /// Whether the variable is read here, and not with `rabbitmq.conf`.
-    pub(super) fn reads(&self, variable: &str, has_conf: bool) -> bool {
+    pub(super) fn reads(&self, variable: &str) -> bool {
         READ_VARIABLES.contains(&variable)
-            || (["RABBITMQ_NODE_PORT", "RABBITMQ_NODE_IP_ADDRESS"].contains(&variable) && !has_conf)
     }
 
     /// Where RabbitMQ has its `rabbitmq.conf`, if that folder exists.
@@ -210,7 +210,12 @@ impl RabbitmqNode {
 
     /// Adds to a configuration what it does not set itself, and returns warnings. A container has its ports to
     /// itself.
-    pub(super) fn fill(&self, table: &mut Table, is_image: bool) -> Vec<String> {
+    pub(super) fn fill(
+        &self,
+        table: &mut Table,
+        is_image: bool,
+        plugins: &EnabledPlugins,
+    ) -> Vec<String> {
         let text = |path: PathBuf| Value::from(path.to_string_lossy().into_owned());
         let port = |port: u16| Value::Integer(port.into());
         table.entry("data_dir").or_insert(text(self.data_dir()));
@@ -222,10 +227,11 @@ impl RabbitmqNode {
         };
         set("listeners", "bind", self.bind.clone().into());
         set("listeners", "amqp", port(self.amqp_port));
-        if !is_image {
-            // Their usual ports are the management ports of the third and fourth node on a machine.
-            set("listeners", "web_stomp", false.into());
-            set("listeners", "web_mqtt", false.into());
+        // Their usual ports are the management ports of the third and fourth node on a machine.
+        for name in ["web_stomp", "web_mqtt"] {
+            if !is_image && !plugins.has(name) {
+                set("listeners", name, false.into());
+            }
         }
         if self.amqp_port != AMQP_PORT && !is_image {
             let beside = self.amqp_port.checked_add(MANAGEMENT_DISTANCE);

@@ -1,11 +1,13 @@
-//! The defaults for STOMP and MQTT of a server that is set up like RabbitMQ.
+//! The defaults for STOMP and MQTT of a server that is set up like RabbitMQ, and the ports that RabbitMQ would open.
 
 use std::path::Path;
 
 use toml::{Table, Value};
 
+use super::foreign::rabbitmq::EnabledPlugins;
 use super::foreign::{TranslatedSettings, activemq, rocketmq};
 use super::keys::is_set;
+use super::{ListenerName, ServerConfig};
 
 /// Variables for RabbitMQ's server. Applications on the same machine have others that begin alike.
 const SERVER_VARIABLES: [&str; 11] = [
@@ -56,6 +58,47 @@ pub(super) fn rabbitmq_source(
     let variable = set.find(|(name, _)| SERVER_VARIABLES.contains(&name.as_str()));
     let file = file.map(|file| file.display().to_string());
     file.or(variable.map(|(name, _)| name.clone()))
+}
+
+impl ServerConfig {
+    /// Opens the ports of enabled plugins. Lets those give way that neither a setting names nor the original opens.
+    pub(super) fn let_unasked_ports_yield(
+        &mut self,
+        named: &[ListenerName],
+        plugins: &EnabledPlugins,
+    ) {
+        use ListenerName::{
+            Amqp, Management, Metrics, Mqtt, Nameserver, Remoting, Stomp, Stream, WebMqtt, WebStomp,
+        };
+        let (of_rabbitmq, of_rocketmq) = (
+            self.rabbitmq.is_in_its_place,
+            self.trust_sources.has_rocketmq,
+        );
+        if !of_rabbitmq && self.foreign.activemq_file.is_none() {
+            return;
+        }
+        for name in [Stomp, WebStomp, Mqtt, WebMqtt, Stream] {
+            if of_rabbitmq && plugins.has(name.as_str()) {
+                self.listeners.keep_default(name);
+            }
+        }
+        let implied = [
+            (
+                Amqp,
+                of_rabbitmq && !self.listeners.tls_required.contains(&Amqp),
+            ),
+            (Management, of_rabbitmq && plugins.has("management")),
+            (Metrics, of_rabbitmq && plugins.has("prometheus")),
+            (Nameserver, of_rocketmq),
+            (Remoting, of_rocketmq),
+        ];
+        let implied = implied
+            .into_iter()
+            .filter_map(|(name, is_open)| is_open.then_some(name));
+        let asked = Vec::from_iter(named.iter().copied().chain(implied));
+        self.warnings
+            .extend(self.listeners.let_unasked_ports_yield(&asked));
+    }
 }
 
 impl TranslatedSettings {

@@ -132,6 +132,8 @@ fn every_listed_key_is_read() {
             "rocketmq.name_server_tls" => Value::String("verified".into()),
             "limits.disk_cleaning_percent" => Value::Integer(85),
             "amqp.frame_max_min" => Value::Integer(8192),
+            "http.cors_origins" => Value::String("*".into()),
+            "rabbitmq.default_queue_type" => Value::String("quorum".into()),
             "jolokia.commands" => Value::String("read".into()),
             "jolokia.methods" => Value::String("post".into()),
             "jolokia.networks" => Value::String("10.0.0.0/8".into()),

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use amqp::{FrameMax, SaslMechanism};
 use serde::Serializer;
 
-use crate::{Kind, U32_MAX, list, section};
+use crate::{Kind, StorePassword, U32_MAX, list, section};
 
 /// The version of RabbitMQ whose commands and protocol the server has.
 pub const RABBITMQ_VERSION: &str = "4.3.6";
@@ -27,6 +27,8 @@ section! {
             kind(Kind::List("a list of SASL mechanisms, such as [\"PLAIN\"]"));
         /// A client that logs in with `ANONYMOUS` is this user.
         anonymous_login_user: String = "guest".into();
+        /// Such a client gets in only while this is the password of that user.
+        anonymous_login_password: Option<StorePassword>, unset("no password is checked");
         /// A user's AMQP 1.0 connection that names no virtual host enters this one, which must exist.
         default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
@@ -80,6 +82,15 @@ fn names<S: Serializer>(mechanisms: &[SaslMechanism], to: S) -> Result<S::Ok, S:
 impl AmqpConfig {
     /// The default of `max_message_size`.
     pub const USUAL_MESSAGE_BYTES: u64 = 16 << 20;
+
+    /// The user of the mechanism `ANONYMOUS`, and its password if that is checked.
+    pub fn anonymous_login(&self) -> (String, Option<String>) {
+        let password = self.anonymous_login_password.as_ref();
+        (
+            self.anonymous_login_user.clone(),
+            password.map(|it| it.0.clone()),
+        )
+    }
 
     /// `connection_max`, with the highest number for no limit.
     pub fn connection_limit(&self) -> usize {

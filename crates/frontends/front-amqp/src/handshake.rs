@@ -206,9 +206,10 @@ impl AmqpConnection {
         let mut offered = settings.amqp.auth_mechanisms.iter().copied();
         let known =
             offered.find(|offered| offered.name() == mechanism && sasl::suits(*offered, &identity));
-        let anonymous_user = settings.amqp.anonymous_login_user.clone();
-        let read = known
-            .and_then(|known| sasl::first_response(known, response, &anonymous_user, &identity));
+        let anonymous = settings.amqp.anonymous_login();
+        let read = known.and_then(|known| {
+            sasl::first_response(known, response, sasl::anonymous(&anonymous), &identity)
+        });
         match (known, read) {
             (Some(mechanism), Some(SaslResponse::Credentials(credentials))) => {
                 self.log_in(mechanism, credentials, client, scope);

@@ -165,7 +165,7 @@ impl StreamConnection {
             .find(|it| it.name() == name);
         let identity = scope.cx.connections.tls_identity(self.session);
         let (anonymous, challenged) = (
-            scope.shared.settings.amqp.anonymous_login_user.clone(),
+            scope.shared.settings.amqp.anonymous_login(),
             self.terms.challenged.take(),
         );
         let response = self
@@ -173,7 +173,9 @@ impl StreamConnection {
             .mechanism
             .and_then(|mechanism| match &challenged {
                 Some(user) => sasl::challenge_response(user, data).map(SaslResponse::Credentials),
-                None => sasl::first_response(mechanism, data, &anonymous, &identity),
+                None => {
+                    sasl::first_response(mechanism, data, sasl::anonymous(&anonymous), &identity)
+                }
             });
         match response {
             Some(SaslResponse::Credentials(credentials)) => {

@@ -24,11 +24,22 @@ pub enum SaslResponse<'a> {
     User(&'a str),
 }
 
+/// What the mechanism `ANONYMOUS` stands for: a configured user, and its password if that is checked.
+pub fn anonymous((name, password): &(String, Option<String>)) -> Credentials<'_> {
+    match password {
+        Some(password) => Credentials::Password {
+            name,
+            password: password.as_bytes(),
+        },
+        None => Credentials::Verified { name },
+    }
+}
+
 /// Parses the response of start-ok; `None` if it is malformed. Names must be UTF-8.
 pub fn first_response<'a>(
     mechanism: SaslMechanism,
     response: &'a [u8],
-    anonymous_user: &'a str,
+    anonymous: Credentials<'a>,
     identity: &'a TlsIdentity,
 ) -> Option<SaslResponse<'a>> {
     match mechanism {
@@ -38,12 +49,7 @@ pub fn first_response<'a>(
             TlsIdentity::User(name) => Credentials::Verified { name },
             TlsIdentity::Plain | TlsIdentity::Unknown => Credentials::Missing,
         })),
-        SaslMechanism::Anonymous => {
-            let user = Credentials::Verified {
-                name: anonymous_user,
-            };
-            Some(SaslResponse::Credentials(user))
-        }
+        SaslMechanism::Anonymous => Some(SaslResponse::Credentials(anonymous)),
         SaslMechanism::ChallengeDemo => str::from_utf8(response).ok().map(SaslResponse::User),
     }
 }
@@ -110,15 +116,18 @@ mod tests {
             (SaslMechanism::Amqplain, b"\x05LOGIN", None),
             (SaslMechanism::Amqplain, b"", None),
         ] {
-            let found =
-                first_response(mechanism, response, "", &TlsIdentity::Plain).map(
-                    |found| match found {
-                        SaslResponse::Credentials(Credentials::Password { name, password }) => {
-                            (name, password)
-                        }
-                        _ => panic!("{mechanism:?} has passwords"),
-                    },
-                );
+            let found = first_response(
+                mechanism,
+                response,
+                Credentials::Missing,
+                &TlsIdentity::Plain,
+            )
+            .map(|found| match found {
+                SaslResponse::Credentials(Credentials::Password { name, password }) => {
+                    (name, password)
+                }
+                _ => panic!("{mechanism:?} has passwords"),
+            });
             assert_eq!(found, expected, "{mechanism:?} {response:?}");
         }
     }

@@ -74,6 +74,7 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     let text = translation.to_toml();
     print(format_args!("{text}"));
     if let Some(config) = parse_printed(&text, &mut verdict) {
+        check_shovels(&config, &mut verdict);
         check_definitions(config, file, &mut verdict);
     }
     Ok(verdict)
@@ -110,6 +111,15 @@ fn report(translation: &TranslatedSettings) {
     }
     for warning in &translation.warnings {
         complain_plainly(&format!("warning: {warning}"));
+    }
+}
+
+/// The server starts without a static shovel that it cannot run.
+fn check_shovels(config: &ServerConfig, verdict: &mut ImportVerdict) {
+    for (name, definition) in &config.rabbitmq.shovels {
+        if let Err(why) = bridge::shovel::check_static(&definition.0) {
+            verdict.add_difference(format!("the static shovel {name:?} does not run: {why}"));
+        }
     }
 }
 

@@ -13,6 +13,8 @@ const DIFFERS: u8 = 4;
 const SUBJECTS_MAX: usize = 3;
 /// The original ignores a key with this reason, too.
 const UNKNOWN_TO_ORIGINAL: &str = "RocketMQ has no such key";
+/// So begins a warning about a key that does not do what it seems to, but does the same in the original.
+const AS_IN_ORIGINAL: &str = "as in RabbitMQ, ";
 
 /// Whether a server can take the place of the original with its files.
 #[derive(Default)]
@@ -47,6 +49,11 @@ impl ImportVerdict {
                 KeyOutcome::Omitted(why) if why.starts_with(UNKNOWN_TO_ORIGINAL) => {
                     verdict.trifles += 1;
                 }
+                KeyOutcome::Omitted(why) | KeyOutcome::Changed(why)
+                    if why.starts_with(AS_IN_ORIGINAL) =>
+                {
+                    verdict.trifles += 1;
+                }
                 KeyOutcome::Omitted(why) => {
                     verdict
                         .differences
@@ -64,6 +71,10 @@ impl ImportVerdict {
 
     pub fn add_obstacle(&mut self, reason: String) {
         self.obstacles.add(None, reason);
+    }
+
+    pub fn add_difference(&mut self, reason: String) {
+        self.differences.add(None, reason);
     }
 
     /// Adds why the definitions file would stop the start.

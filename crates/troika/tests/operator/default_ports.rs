@@ -16,7 +16,7 @@ const SECOND: &str = "amqp = 5674\nopenwire = 61614\nmanagement = 15674\nnameser
 /// An address of this process and test alone.
 fn own_address(test: u8) -> Ipv4Addr {
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    Ipv4Addr::new(127, 10 + 4 * (high % 16) + test, middle, low)
+    Ipv4Addr::new(127, 10 + 5 * (high % 16) + test, middle, low)
 }
 
 fn serve(dir: &Path, address: Ipv4Addr, listeners: &str) -> Command {
@@ -95,4 +95,31 @@ fn another_broker_keeps_the_port_of_mqtt_unless_our_own_settings_name_it() {
     }
     let error = refusal(serve(&root.path().join("own"), address, "mqtt = 1883"));
     assert!(error.contains(":1883 for mqtt"), "{error}");
+}
+
+#[test]
+fn a_taken_port_stops_the_start_only_if_the_original_would_listen_there() {
+    let (dir, address) = (tempfile::tempdir().unwrap(), own_address(4));
+    let conf = format!("listeners.tcp.1 = {address}:5672");
+    fs::write(dir.path().join("rabbitmq.conf"), conf).unwrap();
+    let serve = || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+        command
+            .current_dir(&dir)
+            .args(["serve", "--config", "rabbitmq.conf"]);
+        command
+    };
+    let _others =
+        [61616, 9876, 10911, 8161].map(|port| TcpListener::bind((address, port)).unwrap());
+    let mut server = OperatorServer::of(serve(), dir.path().join("log"));
+    let line = server.line();
+    assert!(
+        line.contains(" amqp=") && !line.contains(" openwire="),
+        "{}",
+        server.log()
+    );
+    server.says(":61616, the port of listeners.openwire, is skipped");
+    server.process.end();
+    let _rabbitmq = TcpListener::bind((address, 5672)).unwrap();
+    assert!(refusal(serve()).contains(":5672 for amqp"));
 }

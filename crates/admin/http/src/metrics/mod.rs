@@ -10,7 +10,8 @@
 //!
 //! Invariants:
 //! - The message path has no part in a scrape but small queries, which are limited per turn.
-//! - `/metrics` needs the same memory for any number of queues, exchanges and connections.
+//! - `/metrics` needs the same memory for any number of queues, exchanges and connections, unless
+//!   `http.metrics_per_object` is set.
 //!
 //! Caveats: a follower checks a login against its own users, which may be stale: a node without a leader must still
 //! be scraped. The other pages keep the counters of all objects until they are sent, some 200 bytes for
@@ -162,6 +163,9 @@ impl Metrics {
 
     async fn answer(self: &Arc<Metrics>, peer: HttpPeer, uri: &Uri) -> Response<Body> {
         let page = match MetricsPage::of(uri) {
+            Ok(Some(MetricsPage::Aggregated)) if self.api.node.http.metrics_per_object => {
+                MetricsPage::PerObject
+            }
             Ok(Some(page)) => page,
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "Unknown Registry"),
             Err(reason) => {

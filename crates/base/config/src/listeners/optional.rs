@@ -145,6 +145,42 @@ impl ListenersConfig {
         warnings
     }
 
+    /// On a server with another broker's files, lets each port give way that is not among `asked`: that broker would
+    /// not listen there. Returns a warning for each port that stays closed.
+    pub(crate) fn let_unasked_ports_yield(&mut self, asked: &[ListenerName]) -> Vec<String> {
+        let is_asked = |name: ListenerName| {
+            let is_beside_broker =
+                name == ListenerName::RemotingVip && asked.contains(&ListenerName::Remoting);
+            asked.contains(&name) || is_beside_broker || self.detects_protocol(name)
+        };
+        let unasked = Vec::from_iter(self.needed().filter(|(name, _)| !is_asked(*name)));
+        let mut warnings = Vec::new();
+        for (name, port) in unasked {
+            let other = self.needed().find(|it| it.0 != name && it.1 == port);
+            self.skippable.push(name);
+            if let Some((other, _)) = other.filter(|_| port != 0) {
+                warnings.push(format!(
+                    "listeners.{name} stays closed: listeners.{other} has its port, {port}"
+                ));
+                self.closed.push(name);
+            }
+        }
+        warnings
+    }
+
+    /// Opens the default port of a plugin that RabbitMQ would run, even though AMQP is not at its own. It can still be
+    /// skipped.
+    pub(crate) fn keep_default(&mut self, name: ListenerName) {
+        if let OptionalPort::Usual(port) = self.setting(name)
+            && self.is_beside_another()
+            && self.tls_required.is_empty()
+            && self.open().all(|(_, other)| other != port)
+        {
+            self.set(name, OptionalPort::Chosen(port));
+            self.skippable.push(name);
+        }
+    }
+
     /// The listeners without which the server does not start, with their ports.
     pub fn needed(&self) -> impl Iterator<Item = (ListenerName, u16)> {
         let all = ListenerName::ALL.into_iter();
@@ -210,8 +246,13 @@ impl ListenersConfig {
     /// Closes a default, because the server needs its port for something that is no listener.
     pub(crate) fn close_default_at(&mut self, needed: u16) {
         for name in ListenerName::ALL {
-            if self.may_be_skipped(name) && self.setting(name).number() == Some(needed) {
+            if !self.may_be_skipped(name) {
+                continue;
+            }
+            if name.spec().is_optional && self.setting(name).number() == Some(needed) {
                 self.set(name, OptionalPort::Closed);
+            } else if self.port(name) == Some(needed) {
+                self.closed.push(name);
             }
         }
     }
@@ -297,6 +338,52 @@ mod tests {
             format!("{name}={port}{}", String::from_iter(marks.map(|it| it.0)))
         });
         Vec::from_iter(words).join(" ")
+    }
+
+    #[test]
+    fn only_the_ports_that_the_files_of_another_broker_ask_for_are_needed() {
+        let xml = "<broker><transportConnectors><transportConnector uri='tcp://127.0.0.1:61616'/>\
+            </transportConnectors></broker>";
+        let tls = "listeners.tcp = none\nlisteners.ssl.1 = 5671\nssl_options.certfile = a.pem";
+        let all = "amqp openwire nameserver remoting remoting_vip management metrics activemq_api";
+        for (name, text, plugins, expected) in [
+            ("rabbitmq.conf", "", "[].", "amqp"),
+            (
+                "rabbitmq.conf",
+                "",
+                "[rabbitmq_prometheus,rabbitmq_management].",
+                "amqp management metrics",
+            ),
+            (
+                "rabbitmq.conf",
+                "management.tcp.port = 8161",
+                "[].",
+                "amqp management",
+            ),
+            ("rabbitmq.conf", tls, "[].", "amqps"),
+            ("activemq.xml", xml, "", "openwire"),
+            ("troika.toml", "", "", all),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            std::fs::write(dir.path().join("enabled_plugins"), plugins).unwrap();
+            let listeners = ServerConfig::parse(&path, text, [], []).unwrap().listeners;
+            let needed = Vec::from_iter(listeners.needed().map(|(name, _)| name.as_str()));
+            assert_eq!(needed.join(" "), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_enabled_plugin_has_its_default_port_beside_a_moved_one_of_amqp() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, text) = (dir.path().join("rabbitmq.conf"), "listeners.tcp.1 = 5673");
+        std::fs::write(&path, text).unwrap();
+        std::fs::write(dir.path().join("enabled_plugins"), "[rabbitmq_stomp].").unwrap();
+        let listeners = ServerConfig::parse(&path, text, [], []).unwrap().listeners;
+        let ports = [ListenerName::Stomp, ListenerName::Mqtt].map(|it| listeners.port(it));
+        assert_eq!(ports, [Some(61613), None]);
+        assert!(listeners.may_be_skipped(ListenerName::Stomp));
     }
 
     #[test]

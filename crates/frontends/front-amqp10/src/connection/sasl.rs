@@ -75,6 +75,7 @@ impl Amqp10Connection {
     ) {
         let identity = scope.cx.connections.tls_identity(scope.client.session);
         let enabled = mechanism.filter(|it| is_enabled(*it, scope));
+        let anonymous = scope.shared.settings.amqp.anonymous_login();
         let credentials = match (enabled, response, &identity) {
             (Some(SaslMechanism::Plain), None, _) => {
                 self.phase = Amqp10Phase::Challenged;
@@ -86,9 +87,7 @@ impl Amqp10Connection {
             (Some(SaslMechanism::External), _, TlsIdentity::User(name)) => {
                 Credentials::Verified { name }
             }
-            (Some(SaslMechanism::Anonymous), _, _) => Credentials::Verified {
-                name: &scope.shared.settings.amqp.anonymous_login_user,
-            },
+            (Some(SaslMechanism::Anonymous), _, _) => gateway::sasl::anonymous(&anonymous),
             (None, _, _) if mechanism == Some(SaslMechanism::Anonymous) => Credentials::Missing,
             _ => Credentials::Unreadable,
         };

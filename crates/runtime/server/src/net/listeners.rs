@@ -225,6 +225,7 @@ fn reserve_port(
     let mut bound = bind_all(addresses, port);
     if let Err(BindError { at, source }) = &bound
         && is_taken(source)
+        && !config.may_be_skipped(name)
         && port_offer::ask_for(name, *at)
     {
         bound = bind_all(addresses, port);

@@ -86,6 +86,8 @@ impl Reactor {
         let prepare = move || {
             if has_earlier_data {
                 earlier_data::mark(&handle)?;
+            } else if config.rabbitmq.is_in_its_place {
+                earlier_data::mark_if_new(&handle)?;
             }
             match file {
                 Some(file) => {

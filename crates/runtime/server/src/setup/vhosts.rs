@@ -10,6 +10,8 @@ use broker::id::NamespaceId;
 use broker::topology::{NamespaceSpec, QueueType, Topology, TopologyChange};
 use config::{DefaultQueueType, ServerConfig, VhostConfig};
 
+use crate::mailbox::{LoopQuery, LoopView};
+
 /// The changes that make the virtual hosts match the configuration. Those of listeners and of
 /// permissions are created, too.
 pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange> {
@@ -50,12 +52,29 @@ fn spec(vhost: &VhostConfig, known: Option<&NamespaceSpec>) -> NamespaceSpec {
         connections_max: vhost.max_connections.or(known.connections_max),
         queues_max: vhost.max_queues.or(known.queues_max),
         stored_bytes_max: vhost.max_stored_bytes.or(known.stored_bytes_max),
-        queue_type: match vhost.default_queue_type {
-            DefaultQueueType::Classic => QueueType::Classic,
-            DefaultQueueType::Quorum => QueueType::Quorum,
-            DefaultQueueType::Stream => QueueType::Stream,
-        },
+        queue_type: queue_type(vhost.default_queue_type),
         ..known
+    }
+}
+
+/// The broker's type for a configured one.
+pub fn queue_type(configured: DefaultQueueType) -> QueueType {
+    match configured {
+        DefaultQueueType::Classic => QueueType::Classic,
+        DefaultQueueType::Quorum => QueueType::Quorum,
+        DefaultQueueType::Stream => QueueType::Stream,
+    }
+}
+
+/// The queue type of a new virtual host that names none.
+pub struct TakeNewQueueType;
+
+impl LoopQuery for TakeNewQueueType {
+    type Answer = QueueType;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> QueueType {
+        queue_type(view.config.rabbitmq.default_queue_type)
     }
 }
 

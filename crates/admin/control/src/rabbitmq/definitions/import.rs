@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
 use api::mqtt_definitions::{is_merged, merge_sessions};
-use broker::topology::Topology;
+use broker::topology::{QueueType, Topology};
 use config::PasswordRule;
 use serde_json::{Map, Value, json};
 use server::mailbox::session::WORDS;
@@ -27,6 +27,8 @@ pub struct Definitions<'a> {
     vhost: Option<&'a str>,
     rocketmq: RocketmqPlace,
     password_rule: PasswordRule,
+    /// Of a new virtual host that names none.
+    queue_type: QueueType,
 }
 
 #[derive(Debug, Default)]
@@ -77,6 +79,7 @@ impl<'a> Definitions<'a> {
             vhost,
             rocketmq: RocketmqPlace::default(),
             password_rule: PasswordRule::default(),
+            queue_type: Default::default(),
         })
     }
 
@@ -91,6 +94,11 @@ impl<'a> Definitions<'a> {
             password_rule,
             ..self
         }
+    }
+
+    /// New virtual hosts that name no queue type get this one.
+    pub fn with_queue_type(self, queue_type: QueueType) -> Definitions<'a> {
+        Definitions { queue_type, ..self }
     }
 
     /// Whether there are objects of this category.
@@ -167,6 +175,7 @@ impl<'a> Definitions<'a> {
                     has_only_default_users: self.has_only_default_users(&topology),
                     rocketmq: &self.rocketmq,
                     password_rule: &self.password_rule,
+                    queue_type: self.queue_type,
                 };
                 let planned = slice.iter().map(|&object| PlannedObject {
                     object,

@@ -82,6 +82,8 @@ fn as_configured<'a>(
     config: &ServerConfig,
 ) -> Result<Definitions<'a>, String> {
     let definitions = Definitions::new(document, None)?.with_rocketmq(RocketmqPlace::of(config));
+    let queue_type = server::setup::vhosts::queue_type(config.rabbitmq.default_queue_type);
+    let definitions = definitions.with_queue_type(queue_type);
     Ok(definitions.with_password_rule(PasswordRule::of(&config.access)))
 }
 

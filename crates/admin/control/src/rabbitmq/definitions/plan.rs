@@ -98,6 +98,8 @@ pub(super) struct PlanContext<'a> {
     pub has_only_default_users: bool,
     pub rocketmq: &'a RocketmqPlace,
     pub password_rule: &'a PasswordRule,
+    /// Of a new virtual host that names none.
+    pub queue_type: QueueType,
 }
 
 pub(super) struct PlannedObject<'a> {
@@ -213,7 +215,10 @@ fn vhost(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let known = context.topology.namespace(&name);
     let mut spec = match known {
         Some(known) => NamespaceSpec::clone(&known.spec),
-        None => NamespaceSpec::new(name),
+        None => NamespaceSpec {
+            queue_type: context.queue_type,
+            ..NamespaceSpec::new(name)
+        },
     };
     if let Some(description) = metadata.description.or(old_metadata.description) {
         spec.description = description.into();
@@ -229,6 +234,8 @@ fn vhost(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     }
     if let Some(name) = metadata.default_queue_type {
         spec.queue_type = match &*name {
+            // The queues of an existing virtual host could not be declared again with another default.
+            "undefined" if context.queue_type != QueueType::default() => spec.queue_type,
             "undefined" => QueueType::default(),
             name => QueueType::from_name(name)
                 .ok_or_else(|| format!("default_queue_type {name:?} is unknown"))?,

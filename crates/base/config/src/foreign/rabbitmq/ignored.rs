@@ -177,7 +177,7 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
         "management.db_cache_multiplier management.delegate_count management.disable_stats \
          management.enable_queue_totals management.rates_mode management.sample_retention_policies \
          management.definitions.require_json_extension management.http.hide_allow_header \
-         management.listener.server management_agent prometheus.return_per_object_metrics \
+         management.listener.server management_agent \
          prometheus.filter_aggregated_queue_metrics_pattern collect_statistics collect_statistics_interval \
          reverse_dns_lookups track_auth_attempt_source",
     ),

@@ -291,9 +291,12 @@ impl<'a> ConfTranslator<'a> {
             }
             ["amqp1_0", "default_vhost"] => self.copy("amqp.default_vhost", line),
             ["default_queue_type"] => match value {
-                "classic" | "quorum" | "stream" => Ok(KeyOutcome::Taken(
-                    "a part of [[vhosts]], for / and default_vhost".into(),
-                )),
+                "classic" | "quorum" | "stream" => {
+                    self.set("rabbitmq.default_queue_type", value, line)?;
+                    Ok(KeyOutcome::Taken(
+                        "rabbitmq.default_queue_type, and a part of [[vhosts]]".into(),
+                    ))
+                }
                 _ => Err("it must be classic, quorum or stream".into()),
             },
             ["anonymous_login_user"] if value == "none" => Ok(KeyOutcome::Taken(

@@ -31,7 +31,7 @@ use std::path::{Path, PathBuf};
 use settings::section;
 
 use super::TranslatedSettings;
-use crate::{ConfigError, SecretKey};
+use crate::{ConfigError, DefaultQueueType, SecretKey};
 use variables::RabbitmqVariables;
 
 pub(crate) use erlang::terms;
@@ -45,6 +45,8 @@ section! {
         file: Option<PathBuf>;
         /// The container image looks for a RabbitMQ volume at this path.
         volume: Option<PathBuf>;
+        /// A virtual host that a command or definitions create without a queue type gets this one.
+        default_queue_type: DefaultQueueType;
         /// The server runs these [static shovels](../bridges/shovels.md#static-shovels). Each name has a definition as
         /// JSON text.
         #[serde(skip_serializing)]
@@ -81,10 +83,8 @@ pub(crate) fn translate(
 ) -> Result<TranslatedSettings, ConfigError> {
     let plugins = EnabledPlugins::of(path, environment);
     let around = ConfSurroundings {
-        has_mqtt_plugin: plugins.has("mqtt")
-            || plugins.has("web_mqtt")
-            || plugins.has("web_mqtt_examples"),
-        has_stream_plugin: plugins.has("stream") || plugins.has("stream_management"),
+        has_mqtt_plugin: plugins.has("mqtt"),
+        has_stream_plugin: plugins.has("stream"),
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);

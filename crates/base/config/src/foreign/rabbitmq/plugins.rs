@@ -65,9 +65,18 @@ impl EnabledPlugins {
         EnabledPlugins { place, names }
     }
 
-    /// `name` lacks `rabbitmq_`.
+    /// Whether RabbitMQ runs a plugin. `name` lacks `rabbitmq_`.
     pub fn has(&self, name: &str) -> bool {
-        self.names.iter().any(|it| short(it) == name)
+        // A plugin also starts those that it needs.
+        let implies = |enabled: &str| {
+            let enabled = enabled.trim_end_matches("_examples");
+            let is_managed = name == "management" && enabled.ends_with("_management");
+            let needed = enabled
+                .strip_prefix("web_")
+                .or(enabled.strip_suffix("_management"));
+            enabled == name || needed == Some(name) || is_managed
+        };
+        self.names.iter().any(|it| implies(short(it)))
     }
 
     /// Adds the settings that plugins stand for, and reports the plugins that Troika lacks.

@@ -375,6 +375,15 @@ fn the_default_user_has_the_rights_that_rabbitmq_gives_it() {
 }
 
 #[test]
+fn an_anonymous_client_needs_the_password_of_its_user_to_be_right() {
+    let text = "load_definitions = a\nauth_mechanisms.1 = ANONYMOUS\nanonymous_login_user = app\n";
+    for (line, password) in [("", "guest"), ("anonymous_login_pass = x", "x")] {
+        let found = config(&format!("{text}{line}")).amqp.anonymous_login();
+        assert_eq!(found, ("app".into(), Some(password.into())));
+    }
+}
+
+#[test]
 fn only_the_chosen_validator_applies() {
     let both = "credential_validator.regexp = ^[a-z]+$\n\
         credential_validator.validation_backend = rabbit_credential_validator_";
@@ -514,5 +523,23 @@ fn a_node_reads_the_file_that_its_variable_names() {
     assert_eq!(
         found.joinable.unwrap().listen.unwrap().host.to_string(),
         "::1"
+    );
+}
+
+#[test]
+fn a_node_has_the_address_of_its_env_file_and_the_ports_of_its_plugins() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("env.conf");
+    fs::write(&file, "NODE_IP_ADDRESS=::1").unwrap();
+    let environment = [
+        ("RABBITMQ_CONF_ENV_FILE", file.to_str().unwrap()),
+        ("RABBITMQ_ENABLED_PLUGINS", "rabbitmq_web_stomp"),
+    ];
+    let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let node = RabbitmqNode::of(&environment, "a").unwrap();
+    let found = ServerConfig::load_as(Some(node), None, environment, []).unwrap();
+    assert_eq!(
+        ports(&found, "amqp web_stomp web_mqtt"),
+        "::1:5672 ::1:15674"
     );
 }

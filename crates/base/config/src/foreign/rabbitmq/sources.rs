@@ -69,28 +69,31 @@ pub(super) fn read(
     path: &Path,
     variables: &mut RabbitmqVariables,
 ) -> Result<Vec<ConfLine>, ConfigError> {
-    let mut lines = match path.is_dir() {
+    let lines = match path.is_dir() {
         true => read_folder(path, variables)?,
         false => read_files(with_neighbours(path))?,
     };
-    // As in RabbitMQ, a listener in a file comes first.
+    Ok(with_listener(lines, variables))
+}
+
+/// Adds the listener of the variables. As in RabbitMQ, one in a file comes first.
+fn with_listener(mut lines: Vec<ConfLine>, variables: &mut RabbitmqVariables) -> Vec<ConfLine> {
     if !lines
         .iter()
         .any(|line| line.key.starts_with("listeners.tcp"))
     {
         lines.extend(variables.take_listener());
     }
-    Ok(lines)
+    lines
 }
 
 /// For a node without a folder of settings: the files that variables name. As in RabbitMQ, they need not exist.
 pub(super) fn read_named(variables: &mut RabbitmqVariables) -> Result<Vec<ConfLine>, ConfigError> {
     read_env_file(None, variables)?;
-    read_files(
-        files(None, variables)
-            .into_iter()
-            .filter(|file| file.exists()),
-    )
+    let existing = files(None, variables)
+        .into_iter()
+        .filter(|file| file.exists());
+    Ok(with_listener(read_files(existing)?, variables))
 }
 
 /// A `rabbitmq.conf` has the files beside it that RabbitMQ would read, too. Other programs also have a `conf.d`.

@@ -91,11 +91,12 @@ impl ConfTranslator<'_> {
     }
 
     pub(super) fn take_anonymous_password(&self) -> KeyResult {
-        match self.values("auth_mechanisms.").any(|name| name == "ANONYMOUS") && self.admits_anonymous() {
-            true => Ok(KeyOutcome::Changed(
-                "the anonymous user needs no password; remove ANONYMOUS from auth_mechanisms to keep such clients out"
-                    .into(),
-            )),
+        match self
+            .values("auth_mechanisms.")
+            .any(|name| name == "ANONYMOUS")
+            && self.admits_anonymous()
+        {
+            true => Ok(KeyOutcome::Taken("amqp.anonymous_login_password".into())),
             false => as_it_is("no client logs in with ANONYMOUS"),
         }
     }

@@ -89,7 +89,11 @@ impl ConfTranslator<'_> {
             "prometheus.ssl.max_connections" => self.take_connections_max(&["metrics_tls"], line),
             "prometheus.path" => self.take_path("http.metrics_path", line),
             "prometheus.authentication.enabled" => self.set("http.metrics_login", is_on(value)?, line),
-            _ if key.starts_with("management.cors.") => omitted("pages of other sites cannot use Troika's API"),
+            "prometheus.return_per_object_metrics" => match is_on(value) {
+                Ok(is_on) => self.set("http.metrics_per_object", is_on, line),
+                Err(why) => omitted(&why),
+            },
+            _ if key.starts_with("management.cors.") => self.take_cors(line),
             _ if key.starts_with(OLD_MANAGEMENT.prefix) && !is_secure => {
                 as_it_is("it applies only with management.listener.ssl")
             }
@@ -97,6 +101,22 @@ impl ConfTranslator<'_> {
                 Some(scope) => self.take_tls(scope, line),
                 None => Ok(ignored::outcome(key)),
             },
+        }
+    }
+
+    /// No value stops the start, because earlier releases have accepted all.
+    fn take_cors(&mut self, line: &ConfLine) -> KeyResult {
+        let value = line.value.trim_matches('"');
+        match (&*line.key, value.parse::<u32>()) {
+            ("management.cors.max_age", Ok(seconds)) => {
+                self.set("http.cors_max_age", seconds, line)
+            }
+            ("management.cors.max_age", Err(_)) => omitted("it must be a number of seconds"),
+            (key, _) if !key.starts_with("management.cors.allow_origins.") => {
+                omitted("Troika has only management.cors.allow_origins.NAME and max_age")
+            }
+            _ if HttpConfig::is_cors_origin(value) => self.add("http.cors_origins", value, line),
+            _ => as_it_is("no browser sends this origin; it needs a scheme and a host"),
         }
     }
 

@@ -11,10 +11,11 @@ const ALIASES: [(&str, &str); 2] = [
     ("max_channels_per_connection", "channel_max"),
 ];
 /// Keys of `[amqp]` that RabbitMQ lacks.
-const OWN_KEYS: [&str; 3] = [
+const OWN_KEYS: [&str; 4] = [
     "amqp.version",
     "amqp.activemq_anonymous",
     "amqp.bare_names_like_rabbitmq",
+    "amqp.anonymous_login_password",
 ];
 const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 /// RabbitMQ's default, and ours.

@@ -6,7 +6,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use super::plugin_ports::BIND_OF;
-use super::{ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number};
+use super::{
+    ConfLine, ConfTranslator, GUEST, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number,
+};
 use crate::FurtherPort;
 use crate::keys::plain_value;
 
@@ -199,6 +201,14 @@ impl<'a> ConfTranslator<'a> {
         if line.value == "ANONYMOUS" && !self.admits_anonymous() {
             self.translation.append(OURS, [].into_iter(), &line.place);
             return as_it_is("anonymous_login_user and anonymous_login_pass let no client in");
+        }
+        if line.value == "ANONYMOUS" {
+            let password = self.value("anonymous_login_pass").unwrap_or(GUEST);
+            self.set(
+                "amqp.anonymous_login_password",
+                password.trim_matches('"'),
+                line,
+            )?;
         }
         let is_first = self.translation.get(OURS).is_none();
         let taken = self.add(OURS, &line.value, line)?;
