@@ -341,11 +341,8 @@ impl ForeignSettings {
         if is_closed || is_set("activemq_anonymous") {
             found.yield_to_own_access();
         }
-        if table
-            .get("listeners")
-            .is_some_and(|it| it.get("bind").is_some())
-        {
-            found.yield_to_own_bind();
+        if let Some(own) = table.get("listeners").and_then(Value::as_table) {
+            found.yield_to_own_addresses(own);
         }
         if has_user || logins::has_users(table) {
             found.yield_to_own_users();

@@ -244,10 +244,6 @@ impl TranslatedSettings {
         }
     }
 
-    pub(crate) fn yield_to_own_bind(&mut self) {
-        self.yield_to_own_addresses(&toml::Table::from_iter([("bind".into(), "".into())]));
-    }
-
     /// Troika's own addresses in `[listeners]` also hold for the further ports of their listeners. `listeners.bind` is
     /// for all ports.
     pub(crate) fn yield_to_own_addresses(&mut self, own: &toml::Table) {
