@@ -18,7 +18,7 @@ macro_rules! listeners {
                 /// This table limits the connections of single listeners on this node: `{ stomp = 1000 }`.
                 #[serde(skip_serializing_if = "PerListener::is_empty")]
                 connections_of: PerListener<usize>, file_only;
-                /// This table limits only the AMQP 1.0 connections at each address of a listener's port: `{ amqp = 1000 }`.
+                /// This table limits only the AMQP 1.0 connections at each address of a listener: `{ amqp = 1000 }`.
                 #[serde(skip_serializing_if = "PerListener::is_empty")]
                 amqp10_connections_of: PerListener<usize>, file_only;
                 $(

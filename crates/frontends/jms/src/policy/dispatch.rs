@@ -1,4 +1,4 @@
-//! How many messages a consumer gets in advance, how long it may hold them, and which consumer of a queue is served first.
+//! How many messages a consumer gets in advance, how long it may hold them, and which consumer is served first.
 
 use broker::id::ConsumerId;
 use openwire::ConsumerInfo;

@@ -31,7 +31,7 @@ impl XmlTranslator<'_> {
     pub(super) fn read_dual_plugin(&mut self, plugin: &XmlElement) {
         self.read_jaas(plugin);
         if self.connectors_beyond_jms().any(ListenerName::is_tls) {
-            plugin.refuse("over TLS, AMQP and MQTT clients would get in with a password; use only ssl:// and stomp+ssl://");
+            plugin.refuse("AMQP and MQTT would get in with a password over TLS; use only ssl:// and stomp+ssl://");
         } else if self.settings.get("logins.backends").is_some() {
             plugin.refuse("Troika cannot combine it with LDAP; list the users in a file");
         }
