@@ -71,6 +71,8 @@ pub(crate) struct SettingsAboveConf {
     has_trust: bool,
     /// The image opens the ports by itself, and looks for a volume.
     is_in_image: bool,
+    /// See [`RocketmqLaunch::proxy_needs_credentials`].
+    proxy_needs_credentials: bool,
 }
 
 impl SettingsAboveConf {
@@ -94,6 +96,7 @@ impl SettingsAboveConf {
             has_advertised_host: get("broker", "advertised_host").is_some(),
             has_trust: get("access", "trust").is_some_and(|it| length(it) > 0),
             is_in_image,
+            proxy_needs_credentials: false,
         }
     }
 }
@@ -121,7 +124,10 @@ impl ForeignSettings {
         let Some(file) = file else {
             return Ok(Vec::new());
         };
-        let above = SettingsAboveConf::of(table, has_user, self.is_in_image);
+        let above = SettingsAboveConf {
+            proxy_needs_credentials: launch.is_some_and(|it| it.proxy_needs_credentials),
+            ..SettingsAboveConf::of(table, has_user, self.is_in_image)
+        };
         let mut found = translate(&file, launch.map(|it| it.part), above)?;
         found.check()?;
         let store = found.settings.iter().find(|(key, ..)| *key == "data_dir");

@@ -480,3 +480,26 @@ fn a_node_listens_where_the_brokers_of_its_machine_did() {
         assert_eq!(others.count(), changed, "{more:?}");
     }
 }
+
+#[test]
+fn the_first_user_also_serves_a_proxy_that_alone_asks_for_credentials() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("broker.conf");
+    fs::write(
+        &file,
+        r#"initAuthenticationUser={"username":"ops","password":"sesame"}"#,
+    )
+    .unwrap();
+    let launch = RocketmqLaunch {
+        part: RocketmqPart::Broker,
+        file: Some(file),
+        name_servers: Vec::new(),
+        has_proxy: true,
+        proxy_needs_credentials: true,
+        state_folder: "state".into(),
+    };
+    let config = ServerConfig::load_as_rocketmq(launch, None, [], []).unwrap();
+    assert!(config.users[0].initial && config.grpc_needs_credentials());
+    let local = crate::networks::Network::loopback();
+    assert_eq!(config.access.anonymous_networks, Some(local));
+}

@@ -13,6 +13,7 @@ use crate::foreign::catalog::{USUAL, fulfilled};
 use crate::foreign::java_options::JavaProperty;
 use crate::foreign::properties::PropertyLine;
 use crate::foreign::{TranslatedKey, TranslatedSettings, USER_ENTRY};
+use crate::networks::Network;
 use crate::rocketmq::{
     CHECK_INTERVAL_MS_MIN, CHECKS_MAX, DEFAULT_QUEUES_MAX, DURATION_MS_MAX, MESSAGE_SIZE_MAX,
 };
@@ -94,6 +95,11 @@ pub(super) fn translate(
     let is_decided = above.has_users || above.has_anonymous.is_some() || above.has_trust;
     if part == RocketmqPart::Broker && !is_decided && !above.is_in_image {
         admit_network(&mut found);
+    }
+    // A user that only the proxy asks for does not lock out the other clients.
+    if !is_decided && !found.users.is_empty() && found.get(ANONYMOUS).is_none() {
+        let local = Vec::from_iter(Network::loopback().iter().map(Network::to_string));
+        found.set(ANONYMOUS, local.into(), &file.path.display().to_string());
     }
     found
 }
@@ -420,7 +426,7 @@ impl BrokerConfTranslator<'_> {
     }
 
     fn first_user(&mut self, json: &str) -> Result<KeyOutcome, String> {
-        if !self.is_on("authenticationEnabled") {
+        if !self.is_on("authenticationEnabled") && !self.above.proxy_needs_credentials {
             return Ok(Omitted(
                 "as in RocketMQ, it needs authenticationEnabled=true".into(),
             ));
