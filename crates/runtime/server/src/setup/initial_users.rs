@@ -315,10 +315,7 @@ impl InitialUsers<'_> {
                 "the settings neither create nor change user {name}: the stored users decide"
             ));
         }
-        Ok(InitialValues {
-            is_listed: is_wanted,
-            ..values
-        })
+        Ok(values)
     }
 
     /// For a user that an earlier release has reset at each start.

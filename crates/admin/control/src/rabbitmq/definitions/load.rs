@@ -5,14 +5,14 @@
 //! them. A cluster imports a file once, and keeps its hash in the log.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use api::definitions::{DefinitionNote, DefinitionOutcome, repeated_key};
 use broker::id::NamespaceId;
 use broker::node::Node;
 use broker::topology::{NamespaceAccess, Topology};
-use config::{PasswordRule, ServerConfig, text_file};
+use config::{DefinitionsConfig, PasswordRule, ServerConfig, text_file};
 use serde_json::{Map, Value};
 use server::error::ServerError;
 use server::parts::DefinitionsFile;
@@ -181,17 +181,7 @@ fn read_document(
         Ok(serde_json::from_str(&text)?)
     };
     let document = if path.is_dir() {
-        let entries = fs::read_dir(path)
-            .map_err(|error| error.to_string())?
-            .flatten();
-        // Kubernetes keeps hidden files beside those of a mounted map.
-        let entries =
-            entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-        let mut files: Vec<PathBuf> = entries
-            .map(|entry| entry.path())
-            .filter(|file| file.is_file())
-            .collect();
-        files.sort();
+        let files = DefinitionsConfig::files_in(path).map_err(|error| error.to_string())?;
         let mut joined = Map::new();
         for file in files {
             let in_file = |cause: String| format!("{}: {cause}", file.display());

@@ -201,7 +201,8 @@ fn definitions_with_users_replace_the_default_ones() {
     for conf in ["", APP, "default_user = guest\ndefault_pass = guest\n"] {
         let mut server = Installation::new("ann");
         assert_eq!(server.start(&format!("{conf}{DEFINED}")), "", "{conf}");
-        assert_eq!(server.start(conf), "", "{conf}");
+        server.set_password("ann");
+        assert_eq!(server.start(conf), "ann:own", "{conf}");
     }
     for (conf, expected) in [("", "admin:admin guest:guest anonymous"), (APP, "app:one")] {
         let mut server = Installation::new("");
