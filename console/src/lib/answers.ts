@@ -2271,7 +2271,7 @@ export interface RabbitShovel {
   state: string;
   /** When the state began, in UTC. */
   timestamp?: string;
-  /** Always `dynamic`. */
+  /** `dynamic`, or `static` for one that is a setting. */
   type: string;
   vhost: string;
 }
