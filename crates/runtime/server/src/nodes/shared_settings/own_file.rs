@@ -99,8 +99,8 @@ impl OwnFile {
         Ok(prepared)
     }
 
-    /// An upgrade changes no file, so nothing else would apply the present rules for default users. Only the file that is
-    /// in effect may do that.
+    /// An upgrade changes no file, so nothing else would apply the present rules for default users. Only the file that
+    /// is in effect may do that.
     fn amend_users(&self, handle: &ControlHandle) -> Result<(), ServerError> {
         let mut lead = LeadChanges(handle);
         let topology = lead.take_topology()?;
