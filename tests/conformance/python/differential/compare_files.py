@@ -66,7 +66,7 @@ def compare(arguments: dict[str, str], tls: Path) -> int:
         if not name.startswith(arguments.get("script", "")) or arguments.get("filter", "") not in name:
             continue
         broker = path.stem.split("-")[0]
-        if any(key.startswith(broker) for key in arguments):
+        if any(key.split("-")[0] == broker for key in arguments):
             answers, notes = play(section, TWINS[broker], arguments, tls, is_original=True)
             if arguments.get("record") == "true":
                 for step, lines, of_step in zip(section.steps, answers, notes, strict=True):

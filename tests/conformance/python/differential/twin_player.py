@@ -38,6 +38,8 @@ from twins import RabbitmqTwin, Twin
 COMMON = Path(__file__).parent / "common_files"
 # It only catches a hang.
 ANSWER_S = 90
+# The answers that only a client who has logged in gets.
+ENTERED = (ALLOWED, "200", "no such topic")
 
 USUAL_DOORS: list[tuple[str, Options]] = [
     *((protocol, {}) for protocol in PROBES),
@@ -123,11 +125,11 @@ class TwinPlayer:
         protocols = verb.split(",")
         doors = USUAL_DOORS if verb == "anywhere" else [(protocol, options) for protocol in protocols]
         attempts = [(place, login, door) for place in places for login in logins for door in doors]
-        # RabbitMQ delays each refusal by seconds.
-        with ThreadPoolExecutor(32 if self.twin.is_original else 4) as pool:
+        # Brokers delay their refusals.
+        with ThreadPoolExecutor(32) as pool:
             found = list(zip(attempts, pool.map(lambda it: self.attempt(it[0], it[1], *it[2]), attempts), strict=True))
         if verb == "anywhere":
-            entered = [(place, login, door) for (place, login, door), answer in found if answer in (ALLOWED, "200")]
+            entered = [(place, login, door) for (place, login, door), answer in found if answer in ENTERED]
             for key in dict.fromkeys(it[:2] for it in entered):
                 names = [f"{door[0]} {door[1].get('port', '')}".strip() for *at, door in entered if tuple(at) == key]
                 self.notes.append(f"{key[1]} gets in {key[0]} by {', '.join(names)}")
@@ -161,8 +163,6 @@ class TwinPlayer:
                 return "another certificate"
             except (ConnectionError, ssl.SSLError):
                 return REFUSED
-            except TimeoutError:
-                return "no answer"
 
 
 def play(section: script.Section, kind: type[Twin], installed: dict[str, str], tls: Path,
