@@ -1,9 +1,12 @@
-"""The table of `logins_tables` for the HTTP backend: its answers, and the parameters of its requests.
+"""The tables of `logins_tables` for the HTTP backend: its answers, and the parameters of its requests.
 
 RabbitMQ 4.2 takes neither a line end after an answer nor a reason for a denied right. Its later source does, and so
 does Troika.
 """
 
+import ssl
+import subprocess
+import tempfile
 import threading
 import urllib.parse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -26,7 +29,7 @@ QUEUES = {"mine": "allow", "loud": "Allow\r\n", "reason": "deny not yours", "tag
 
 def answer(kind, asked):
     if kind == "user":
-        return LOGINS.get(asked["username"], (200, "deny")) if asked.get("password") == PASSWORD else (200, "deny")
+        return LOGINS.get(asked.get("username"), (200, "deny")) if asked.get("password") == PASSWORD else (200, "deny")
     if kind == "vhost":
         is_allowed = asked["vhost"] == "/"
     elif kind == "topic":
@@ -65,13 +68,19 @@ def whoami(name):
 class HttpByGet:
     backend = "http"
 
-    def __init__(self, _):
+    def __init__(self, _, method="GET", tls=None):
         self.requests = requests = []
 
         class Answers(BaseHTTPRequestHandler):
             def do_GET(self):
                 url = urllib.parse.urlsplit(self.path)
-                kind, asked = url.path[1:], urllib.parse.parse_qsl(url.query, keep_blank_values=True)
+                self.decide(url.path[1:], url.query)
+
+            def do_POST(self):
+                self.decide(self.path[1:], self.rfile.read(int(self.headers["Content-Length"])).decode())
+
+            def decide(self, kind, query):
+                asked = urllib.parse.parse_qsl(query, keep_blank_values=True) if self.command == method else []
                 requests.append((kind, asked))
                 status, body = answer(kind, dict(asked))
                 self.send_response(status)
@@ -84,8 +93,11 @@ class HttpByGet:
                 pass
 
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Answers)
+        if tls:
+            self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
-        self.conf = "\n".join(f"auth_http.{kind}_path = http://127.0.0.1:{self.server.server_port}/{kind}"
+        host = "https://localhost" if tls else "http://127.0.0.1"
+        self.conf = "\n".join(f"auth_http.{kind}_path = {host}:{self.server.server_port}/{kind}"
                               for kind in ("user", "vhost", "resource", "topic"))
         own = "tags=management shop, username=web"
         self.rows = [
@@ -139,3 +151,47 @@ class HttpByGet:
     def close(self):
         self.server.shutdown()
         self.server.server_close()
+
+
+class HttpByPost(HttpByGet):
+    """Behind the cache, and over TLS with a client's certificate."""
+
+    backend, plugins = "cache", ["rabbitmq_auth_backend_http"]
+
+    def __init__(self, s):
+        self.folder = tempfile.TemporaryDirectory()
+        at = f"{self.folder.name}/tls"
+        subprocess.run([s.args["troika"], "certificates", at, "--client", "node"], check=True, capture_output=True)
+        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=f"{at}/ca.pem")
+        tls.load_cert_chain(f"{at}/server.pem", f"{at}/server-key.pem")
+        tls.verify_mode = ssl.CERT_REQUIRED
+        super().__init__(s, "POST", tls)
+        self.conf += f"""
+auth_cache.cached_backend.authn = http
+auth_cache.cached_backend.authz = http
+auth_cache.cache_module = rabbit_auth_cache_ets
+auth_cache.cache_ttl = 600000
+auth_http.http_method = post
+auth_http.ssl_options.cacertfile = {at}/ca.pem
+auth_http.ssl_options.certfile = {at}/node.pem
+auth_http.ssl_options.keyfile = {at}/node-key.pem
+auth_http.ssl_options.verify = verify_peer
+auth_http.ssl_options.depth = 2
+auth_http.ssl_options.hostname_verification = wildcard
+auth_http.ssl_options.password = unused
+auth_http.ssl_options.sni = localhost
+auth_http.ssl_options.versions.1 = tlsv1.2"""
+        self.rows = [
+            ("a login", enters("web"), "allowed"),
+            # RabbitMQ 4.2 asks again for each connection.
+            ("its requests the second time", self.asked("user", enters("web")),
+             [f"password={PASSWORD}, username=web"], []),
+            ("a wrong password after the right one", enters("web", password="wrong"), "login refused"),
+            ("another virtual host", enters("web", "shop"), "vhost refused"),
+            ("a queue", declares("mine"), "allowed"),
+            ("another queue", declares("other"), "refused"),
+        ]
+
+    def close(self):
+        super().close()
+        self.folder.cleanup()

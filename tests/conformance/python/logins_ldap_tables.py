@@ -131,6 +131,32 @@ class LdapBySearch(Slapd):
         ])
 
 
+class LdapAsUser(Slapd):
+    """Users bind by a pattern of its own, and then search their entry themselves."""
+
+    backend = "ldap"
+    rows = [
+        ("a login", enters("ann"), "allowed"),
+        ("a wrong password", enters("ann", password="wrong"), "login refused"),
+        ("an unknown name", enters("eve"), "login refused"),
+        ("the group of the entry that was found", enters("ann", "shop"), "allowed"),
+        ("not in that group", enters("bob"), "vhost refused"),
+    ]
+
+    def __init__(self, s):
+        super().__init__(s)
+        self.conf = "\n".join(f"auth_ldap.{line}" for line in [
+            "servers.1 = localhost", f"port = {self.tls_port}", "use_ssl = true",
+            f"ssl_options.cacertfile = {self.ca}", "ssl_options.verify = verify_peer", "ssl_options.depth = 2",
+            "ssl_options.hostname_verification = wildcard",
+            "ssl_options.versions.1 = tlsv1.2", f"ssl_options.certfile = {self.dir}/tls/server.pem",
+            f"ssl_options.keyfile = {self.dir}/tls/server-key.pem", "ssl_options.password = unused",
+            f"user_bind_pattern = uid=${{username}},{PEOPLE}", "dn_lookup_bind = as_user", "other_bind = as_user",
+            "dn_lookup_attribute = uid", f"dn_lookup_base = {PEOPLE}",
+            f'queries.vhost_access = {{in_group, "{group("developers")}"}}',
+        ])
+
+
 ACTIVEMQ_XML = """<beans xmlns="http://www.springframework.org/schema/beans"
   xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:schemaLocation="
     http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd

@@ -6,7 +6,7 @@ With the arguments `rabbitmq` and `activemq`, the original gets the same files, 
 A table for RabbitMQ is a class that gets the scenario, starts its server on loopback, and has:
 
 - `backend`: its name in `auth_backends`, `conf`: its lines of `rabbitmq.conf`, and perhaps `advanced`: its entries of
-  `advanced.config`;
+  `advanced.config`, and `plugins`: those that it needs beside its backend's;
 - `rows`: each has a label, a function that asks a `ConfiguredBroker`, and the answer. Where Troika differs on purpose,
   its own answer follows;
 - `close()`.
@@ -19,8 +19,8 @@ import json
 
 import logins_brokers
 from logins_event_tables import HttpEvents, LdapEvents
-from logins_http_tables import HttpByGet
-from logins_ldap_tables import Jaas, LdapByPattern, LdapBySearch
+from logins_http_tables import HttpByGet, HttpByPost
+from logins_ldap_tables import Jaas, LdapAsUser, LdapByPattern, LdapBySearch
 from logins_oauth_tables import OauthByKeys
 from scenario import run
 
@@ -28,6 +28,7 @@ from scenario import run
 CHAINS = [
     [LdapByPattern],
     [LdapBySearch, HttpByGet],
+    [LdapAsUser, HttpByPost],
     [OauthByKeys],
     [LdapEvents, HttpEvents],
 ]
@@ -35,6 +36,7 @@ CHAINS = [
 
 def rabbitmq_files(tables):
     plugins = ["rabbitmq_management", *(f"rabbitmq_auth_backend_{table.backend}" for table in tables)]
+    plugins += [name for table in tables for name in getattr(table, "plugins", [])]
     lines = [
         "listeners.tcp.1 = 127.0.0.1:@AMQP@\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = @HTTP@",
         "load_definitions = @CONF@/hosts.json",
