@@ -199,6 +199,8 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         max_queues,
         max_stored_bytes,
         default_queue_type,
+        // Releases without this key must have the same hash for RabbitMQ's default virtual host.
+        initial: _,
     } = vhost;
     let values = json!([
         name,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use settings::{Setting, section};
 
 section! {
-    /// A virtual host. The values apply at each start.
+    /// A virtual host. Without `initial`, the values apply at each start.
     pub struct VhostConfig {
         /// Clients choose the virtual host by this name.
         name: String, unset("required");
@@ -22,6 +22,9 @@ section! {
         max_stored_bytes: Option<u64>, unit("bytes"), unset("no limit");
         /// A queue that a client declares without a type is of this one: `classic`, `quorum` or `stream`.
         default_queue_type: DefaultQueueType;
+        /// The entry only creates the virtual host. A start undoes no command, and applies only the values that you
+        /// have changed.
+        initial: bool;
     }
 }
 

@@ -13,9 +13,10 @@ pub mod users;
 pub mod vhosts;
 
 /// The reserved parameters in which the server notes how it was set up. They are neither data nor a change to audit.
-pub(crate) const NOTES: [&str; 4] = [
+pub(crate) const NOTES: [&str; 5] = [
     earlier_data::MARK,
     earlier_data::RABBITMQ_MARK,
     initial_users::RECORD,
     default_logins::MARK,
+    vhosts::RECORD,
 ];

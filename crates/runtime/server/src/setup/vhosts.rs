@@ -2,15 +2,22 @@
 //!
 //! A virtual host that is no longer in the configuration stays: a missing line must not delete
 //! messages.
+//!
+//! An entry with `initial = true`, as for RabbitMQ's `default_vhost`, undoes no command. A reserved parameter records
+//! what these entries said when they were last applied, and only a value that differs from it is applied again.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
+use broker::node::MACHINE_VERSION_THIRD;
 use broker::topology::{NamespaceSpec, QueueType, Topology, TopologyChange};
 use config::{DefaultQueueType, ServerConfig, VhostConfig};
 
 use crate::mailbox::{LoopQuery, LoopView};
+
+/// A reserved parameter: the initial entries, as JSON.
+pub(crate) const RECORD: &str = "\0vhosts/initial";
 
 /// The changes that make the virtual hosts match the configuration. Those of listeners and of
 /// permissions are created, too.
@@ -19,13 +26,33 @@ pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange
     let missing = used(config)
         .filter(|name| !is_listed(name) && topology.namespace(name).is_none())
         .map(NamespaceSpec::new);
+    // Members of the first two releases cannot store the record.
+    let has_record = topology.require_version(MACHINE_VERSION_THIRD, "initial virtual hosts");
+    let is_initial = |vhost: &&VhostConfig| vhost.initial && has_record.is_ok();
+    let record = topology.parameter(RECORD);
+    let record: Vec<VhostConfig> =
+        (record.and_then(|text| serde_json::from_str(text).ok())).unwrap_or_default();
     let listed = config.vhosts.iter().filter_map(|vhost| {
         let known = topology.namespace(&vhost.name).map(|known| &*known.spec);
-        let spec = spec(vhost, known);
+        let applied = record.iter().find(|it| it.name == vhost.name);
+        let spec = match known {
+            _ if !is_initial(&vhost) => spec(vhost, known),
+            Some(known) => follow(vhost, applied.unwrap_or(&VhostConfig::default()), known),
+            None if applied.is_some() && !config.listeners.vhosts().contains(&&*vhost.name) => {
+                return None;
+            }
+            None => spec(vhost, None),
+        };
         (known != Some(&spec)).then_some(spec)
     });
-    let wanted = listed.chain(missing);
-    wanted.map(TopologyChange::SetNamespace).collect()
+    let mut changes = Vec::from_iter(listed.chain(missing).map(TopologyChange::SetNamespace));
+    let initial = Vec::from_iter(config.vhosts.iter().filter(is_initial).cloned());
+    if !initial.is_empty() && initial != record {
+        let value = serde_json::to_string(&initial).expect("plain data").into();
+        let name = RECORD.into();
+        changes.push(TopologyChange::SetParameter { name, value });
+    }
+    changes
 }
 
 /// The virtual hosts that listeners and permissions name, each once.
@@ -53,6 +80,36 @@ fn spec(vhost: &VhostConfig, known: Option<&NamespaceSpec>) -> NamespaceSpec {
         queues_max: vhost.max_queues.or(known.queues_max),
         stored_bytes_max: vhost.max_stored_bytes.or(known.stored_bytes_max),
         queue_type: queue_type(vhost.default_queue_type),
+        ..known
+    }
+}
+
+/// Applies what has changed in an initial entry.
+fn follow(vhost: &VhostConfig, applied: &VhostConfig, known: &NamespaceSpec) -> NamespaceSpec {
+    fn changed<T: PartialEq>(old: T, new: T, known: T) -> T {
+        if old == new { known } else { new }
+    }
+    let (old, new, known) = (
+        spec(applied, Some(known)),
+        spec(vhost, Some(known)),
+        known.clone(),
+    );
+    NamespaceSpec {
+        description: changed(old.description, new.description, known.description),
+        tags: changed(old.tags, new.tags, known.tags),
+        protected: changed(old.protected, new.protected, known.protected),
+        connections_max: changed(
+            old.connections_max,
+            new.connections_max,
+            known.connections_max,
+        ),
+        queues_max: changed(old.queues_max, new.queues_max, known.queues_max),
+        stored_bytes_max: changed(
+            old.stored_bytes_max,
+            new.stored_bytes_max,
+            known.stored_bytes_max,
+        ),
+        queue_type: changed(old.queue_type, new.queue_type, known.queue_type),
         ..known
     }
 }

@@ -467,7 +467,8 @@ impl<'a> ConfTranslator<'a> {
         let named = self.value("default_vhost").filter(|name| *name != "/");
         for name in named.into_iter().chain(queue_type.map(|_| "/")) {
             let queue_type = queue_type.map(|name| ("default_queue_type", name.into()));
-            let fields = [("name", name.into())].into_iter().chain(queue_type);
+            let fields = [("name", name.into()), ("initial", true.into())];
+            let fields = fields.into_iter().chain(queue_type);
             self.translation.vhosts.push(table(fields));
         }
     }

@@ -308,3 +308,41 @@ fn rocketmqs_first_user_keeps_a_later_secret_and_does_not_secure_the_server() {
     assert_eq!(start("first-key", None), "rotated");
     assert_eq!(start("second-key", None), "second-key");
 }
+
+#[test]
+fn a_start_undoes_no_command_for_the_default_vhost() {
+    use broker::topology::{NamespaceSpec, QueueType};
+
+    let mut server = Installation::new("");
+    let shop = |server: &Installation| {
+        let namespace = server.topology.namespace("shop");
+        namespace.map(|it| NamespaceSpec::clone(&it.spec))
+    };
+    let conf = "default_vhost = shop\ndefault_permissions.configure = ^a\ndefault_queue_type = ";
+    let [quorum, stream] = ["quorum", "stream"].map(|name| format!("{conf}{name}"));
+    server.start(&quorum);
+    assert_eq!(shop(&server).unwrap().queue_type, QueueType::Quorum);
+
+    let mut changed = NamespaceSpec {
+        description: "by command".into(),
+        queue_type: QueueType::Classic,
+        ..shop(&server).unwrap()
+    };
+    let command = TopologyChange::SetNamespace(changed.clone());
+    try_out(&mut server.topology, vec![command]).unwrap();
+    server.start(&quorum);
+    assert_eq!(shop(&server), Some(changed.clone()));
+
+    server.start(&stream);
+    changed.queue_type = QueueType::Stream;
+    assert_eq!(shop(&server), Some(changed));
+
+    let name = "shop".into();
+    try_out(
+        &mut server.topology,
+        vec![TopologyChange::DeleteNamespace { name }],
+    )
+    .unwrap();
+    server.start(&stream);
+    assert_eq!(shop(&server), None);
+}
