@@ -20,6 +20,9 @@ section! {
         metrics_login: bool;
         /// A user with the tag `activemq-only` may use ActiveMQ's HTTP API, even without a tag for the console.
         activemq_only_users: bool = true;
+        /// At ActiveMQ's HTTP API, a request without credentials counts as one of the default user `admin`, as long as
+        /// that user has its default password.
+        activemq_login_optional: bool;
         /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.
         metrics_per_object: bool;
         /// These web pages, such as `https://shop.example`, may use the management API from a browser (CORS). `*`

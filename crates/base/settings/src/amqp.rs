@@ -33,6 +33,8 @@ section! {
         default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
         activemq_anonymous: bool = true;
+        /// An AMQP 1.0 client may leave out SASL. It is then treated like one that has chosen `ANONYMOUS`.
+        sasl_optional: bool;
         /// An AMQP 1.0 address that is only a name is a queue in [RabbitMQ's dialect](../protocols/amqp10.md#names).
         bare_names_like_rabbitmq: Option<bool>, unset("`true` for data that began on a server like RabbitMQ");
         /// The server suggests this heartbeat interval, or no heartbeats with 0.

@@ -34,6 +34,11 @@ section! {
         populate_user_id: bool;
         /// Over TLS, a JMS or STOMP client is the user of its certificate, or is refused. Its password does not count.
         certificate_only: bool;
+        /// A single node [starts without](activemq-xml.md#a-start-without-messages) the queues, durable subscriptions
+        /// and MQTT sessions that clients have created by using them.
+        delete_queues_at_start: bool;
+        /// A single node starts without the scheduled messages of JMS and STOMP clients.
+        delete_jobs_at_start: bool;
     }
 }
 

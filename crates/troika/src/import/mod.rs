@@ -1,5 +1,6 @@
 //! `troika import`: prints the `troika.toml` for the configuration of another broker, and a verdict.
 
+mod machine;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -75,6 +76,7 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     print(format_args!("{text}"));
     if let Some(config) = parse_printed(&text, &mut verdict) {
         check_shovels(&config, &mut verdict);
+        machine::check(&config, &mut verdict);
         check_definitions(config, file, &mut verdict);
     }
     Ok(verdict)
@@ -139,7 +141,7 @@ fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig
             complain(format_args!(
                 "a server would refuse the printed configuration: {error}"
             ));
-            verdict.add_obstacle(error.to_string());
+            verdict.add_refusal(error.to_string());
         })
         .ok()
 }

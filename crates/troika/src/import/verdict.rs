@@ -5,6 +5,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use api::definitions::{DefinitionNote, DefinitionOutcome};
+use config::foreign::reasons::{is_of_this_machine, is_unnoticed, missing_key};
 use config::foreign::{KeyOutcome, TranslatedSettings};
 
 /// With `--strict`, for files that work with differences, or that were not checked whole.
@@ -16,17 +17,21 @@ const UNKNOWN_TO_ORIGINAL: &str = "RocketMQ has no such key";
 /// So begins a warning about a key that does not do what it seems to, but does the same in the original.
 const AS_IN_ORIGINAL: &str = "as in RabbitMQ, ";
 
+const NEEDED: &str = "a server does not start without it";
+
 /// Whether a server can take the place of the original with its files.
 #[derive(Default)]
 pub struct ImportVerdict {
     /// Why a server does not start.
     obstacles: Findings,
-    /// The obstacles are only in a definitions file, which the exit code ignores without `--strict`.
+    /// The obstacles are only in definitions or key stores, which the exit code ignores without `--strict`.
     has_only_failed_import: bool,
     /// What an application, a login or a health check could notice.
     differences: Findings,
     /// What the files name, but this machine does not have.
     unchecked: Findings,
+    /// Without some of that, a server refuses the configuration.
+    is_incomplete: bool,
     /// The number of settings whose absence nobody notices.
     trifles: usize,
 }
@@ -50,9 +55,16 @@ impl ImportVerdict {
                     verdict.trifles += 1;
                 }
                 KeyOutcome::Omitted(why) | KeyOutcome::Changed(why)
-                    if why.starts_with(AS_IN_ORIGINAL) =>
+                    if why.starts_with(AS_IN_ORIGINAL) || is_unnoticed(why) =>
                 {
                     verdict.trifles += 1;
+                }
+                KeyOutcome::Omitted(why) | KeyOutcome::Changed(why) if is_of_this_machine(why) => {
+                    verdict.unchecked.add(subject(), why.clone());
+                }
+                KeyOutcome::Refused(why) if is_of_this_machine(why) => {
+                    verdict.is_incomplete = true;
+                    verdict.unchecked.add(subject(), format!("{why}; {NEEDED}"));
                 }
                 KeyOutcome::Omitted(why) => {
                     verdict
@@ -64,7 +76,11 @@ impl ImportVerdict {
             }
         }
         for difference in &translation.differences {
-            verdict.differences.add(None, (*difference).to_owned());
+            if is_of_this_machine(difference) {
+                verdict.add_unchecked((*difference).to_owned());
+            } else {
+                verdict.add_difference((*difference).to_owned());
+            }
         }
         verdict
     }
@@ -73,13 +89,36 @@ impl ImportVerdict {
         self.obstacles.add(None, reason);
     }
 
+    /// Adds why a server refuses the printed configuration, unless it misses a key store that Java's options may name.
+    pub fn add_refusal(&mut self, reason: String) {
+        let mut keys = self
+            .unchecked
+            .positions
+            .keys()
+            .filter_map(|it| missing_key(it));
+        if keys.any(|key| reason.contains(key)) {
+            self.is_incomplete = true;
+        } else {
+            self.add_obstacle(reason);
+        }
+    }
+
+    /// Adds why a file or an address of the configuration would stop the start.
+    pub fn add_failed_start(&mut self, reason: String) {
+        if is_of_this_machine(&reason) {
+            self.add_unchecked(format!("{reason}; {NEEDED}"));
+        } else {
+            self.add_failed_import(reason);
+        }
+    }
+
     pub fn add_difference(&mut self, reason: String) {
         self.differences.add(None, reason);
     }
 
     /// Adds why the definitions file would stop the start.
     pub fn add_failed_import(&mut self, reason: String) {
-        self.has_only_failed_import = self.starts();
+        self.has_only_failed_import |= self.starts();
         self.add_obstacle(reason);
     }
 
@@ -105,7 +144,7 @@ impl ImportVerdict {
     }
 
     pub fn starts(&self) -> bool {
-        self.obstacles.is_empty()
+        self.obstacles.is_empty() && !self.is_incomplete
     }
 
     /// Says only whether a server accepts the printed configuration.
@@ -114,7 +153,7 @@ impl ImportVerdict {
     }
 
     pub fn strict_exit_code(&self) -> ExitCode {
-        if !self.starts() {
+        if !self.obstacles.is_empty() {
             ExitCode::FAILURE
         } else if self.differences.is_empty() && self.unchecked.is_empty() {
             ExitCode::SUCCESS
@@ -128,7 +167,11 @@ impl fmt::Display for ImportVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (obstacles, differences) = (&self.obstacles, &self.differences);
         match (obstacles.is_empty(), differences.is_empty()) {
-            (true, true) => write!(f, "Verdict: it works as it is.")?,
+            (true, true) if self.unchecked.is_empty() => write!(f, "Verdict: it works as it is.")?,
+            (true, true) => write!(
+                f,
+                "Verdict: it works as it is, as far as this machine can tell."
+            )?,
             (true, false) => write!(f, "Verdict: it works, with these differences:{differences}")?,
             (false, _) => write!(
                 f,

@@ -50,6 +50,28 @@ fn an_autoscaler_reads_the_length_of_a_queue() {
     assert!(answer["timestamp"].is_u64());
 }
 
+#[test]
+fn a_request_without_credentials_is_the_default_admin_only_while_that_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(
+        dir.path().join("troika.toml"),
+        "http.activemq_login_optional = true",
+    )
+    .unwrap();
+    let (_server, api) = start_at(dir.path(), "activemq_api");
+    let status = |host: &str| {
+        let request = format!(
+            "GET /api/jolokia/version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{ORIGIN}\r\n"
+        );
+        send(api, request.as_bytes()).status
+    };
+    // A request for another host counts as one from another machine.
+    assert_eq!([status("localhost"), status("broker")], [200, 401]);
+    assert_eq!(get(api, WRONG, "/api/jolokia/version", ORIGIN).status, 401);
+    done(dir.path(), "user delete admin");
+    assert_eq!(status("localhost"), 401);
+}
+
 /// ActiveMQ's guides say: open port 8161, and log in as `admin`.
 #[test]
 fn the_usual_address_has_the_console() {

@@ -8,7 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::default_passwords::troika;
-use crate::http::{call, start};
+use crate::http::{call, start, start_at};
+use crate::jms_producer::send_scheduled;
 use crate::server::{command, free_address, refusal};
 use crate::waiting::accepts;
 
@@ -139,6 +140,32 @@ fn the_users_of_the_file_cannot_get_around_its_rights_over_amqp() {
         .status
     };
     assert_eq!((get("any:p"), get("jms:p") >= 400), (200, true));
+}
+
+#[test]
+fn a_start_deletes_only_what_was_stored_with_that_setting() {
+    const ON: &str = "[openwire]\ndelete_queues_at_start = true\ndelete_jobs_at_start = true";
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    // The settings of a start, and whether it finds the messages that each run sends.
+    for (settings, is_kept) in [(ON, false), (ON, false), ("", true), (ON, true), (ON, true)] {
+        fs::write(dir.join("troika.toml"), settings).unwrap();
+        let (_server, at) = start_at(dir, "openwire");
+        let lists = ["list queues", "scheduled list"].map(|words| troika(dir, words));
+        assert_eq!(
+            [lists[0].contains("orders"), lists[1].contains("later")],
+            [is_kept; 2],
+            "{lists:?}"
+        );
+        send_scheduled(at.port(), "orders", &[], 1, 1);
+        send_scheduled(
+            at.port(),
+            "later",
+            &[("AMQ_SCHEDULED_DELAY", "3600000")],
+            1,
+            1,
+        );
+    }
 }
 
 #[test]

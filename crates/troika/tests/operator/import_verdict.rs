@@ -72,3 +72,34 @@ fn the_definitions_count_also_from_beside_the_configuration() {
     );
     check(&[conf], [0, 4], &["not checked", "/nowhere/all.json"]);
 }
+
+#[test]
+fn what_this_machine_lacks_is_not_checked() {
+    let broker = |uri: &str, rest: &str| {
+        format!(
+            "<broker>{rest}<transportConnectors><transportConnector uri='{uri}'/></transportConnectors></broker>"
+        )
+    };
+    let store = "<sslContext><sslContext keyStore='broker.ks'/></sslContext>";
+    for (xml, code, part) in [
+        (
+            broker("tcp://0.0.0.0:${NO_SUCH_PORT}", ""),
+            1,
+            "defines NO_SUCH_PORT",
+        ),
+        (broker("ssl://0.0.0.0:1", ""), 1, "javax.net.ssl.keyStore"),
+        (broker("ssl://0.0.0.0:1", store), 0, "broker.ks"),
+        (broker("tcp://192.0.2.1:1", ""), 0, "the host 192.0.2.1"),
+    ] {
+        let parts = [
+            "as far as this machine can tell.\nThis was not checked:",
+            part,
+        ];
+        check(&[("activemq.xml", &xml)], [code, 4], &parts);
+    }
+    let files = [
+        ("activemq.xml", &*broker("ssl://0.0.0.0:1", store)),
+        ("broker.ks", "no key"),
+    ];
+    check(&files, [0, 1], &["it does not work", "tls.certificate"]);
+}

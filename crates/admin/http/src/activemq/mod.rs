@@ -37,6 +37,7 @@ use broker::limits_met::Limit;
 use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
 use control::queries::FindNamespace;
 use gateway::frontend::Protocol;
+use server::setup::users::is_built_in;
 use tokio::task::spawn_blocking;
 
 use super::forwarding::ForwardTarget;
@@ -146,13 +147,23 @@ impl ActivemqSite {
         }
         let (node, authorization) = (Arc::clone(&self.api.node), headers.get(AUTHORIZATION));
         let headers = authorization.map(|value| (AUTHORIZATION, value.clone()));
-        let headers = headers.into_iter().collect();
+        let headers: HeaderMap = headers.into_iter().collect();
         let turn = self.api.new_login(&headers, &peer).await;
         let admit = move || -> Result<ActivemqUser, ApiError> {
             let topology = node.topology()?;
-            let login = node
-                .logins
-                .authenticate(&turn, &headers, &topology, &peer)?;
+            let needs_none = node.http.activemq_login_optional && headers.is_empty();
+            let login = match topology
+                .user("admin")
+                .filter(|it| needs_none && is_built_in(it))
+            {
+                Some(admin) => {
+                    node.logins
+                        .log_in(&admin.name, &admin.name, turn.guess, &topology, &peer)?
+                }
+                None => node
+                    .logins
+                    .authenticate(&turn, &headers, &topology, &peer)?,
+            };
             let has = |tag| login.identity.has_tag(tag);
             let is_of_broker =
                 has(ACTIVEMQ_ONLY_TAG) && !has(HTTP_ONLY_TAG) && !login.is_management();

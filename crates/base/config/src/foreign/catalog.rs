@@ -8,12 +8,14 @@
 //! | `read` | code translates it; the entry only makes the name known |
 //! | `fulfilled` | Troika does at least what any value asks for |
 //! | `without effect` | it tunes a part that Troika lacks, and concerns neither access, encryption nor durability |
+//! | `unnoticed` | like `left out`, but only operators miss it |
 //! | `left out` | Troika lacks it, and is as safe without it |
 //! | `refused` | the server does not start |
 
 use std::collections::BTreeMap;
 
 use super::KeyOutcome::{self, Omitted, Refused, Taken, WithoutEffect};
+use super::reasons::UNNOTICED;
 
 /// What a value is taken as if Troika needs no setting for it.
 pub(super) const USUAL: &str = "what Troika always does";
@@ -80,6 +82,7 @@ impl NameCatalog {
             "read" => return None,
             "fulfilled" => fulfilled(reason),
             "without effect" => WithoutEffect(reason.into()),
+            "unnoticed" => Omitted(format!("{UNNOTICED}{reason}")),
             "left out" => Omitted(reason.into()),
             "refused" => Refused(reason.into()),
             other => panic!("{name} has the class {other}"),

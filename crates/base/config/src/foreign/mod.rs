@@ -17,6 +17,7 @@ mod java_options;
 mod java_tls;
 mod properties;
 pub(crate) mod rabbitmq;
+pub mod reasons;
 pub(crate) mod regular_file;
 pub mod rocketmq;
 

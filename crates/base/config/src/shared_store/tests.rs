@@ -139,11 +139,7 @@ fn each_spelling_of_a_store_is_shared_or_reported() {
             "/…the path is relative, and means /",
         ),
         ("dataDirectory='/d'", "<memoryPersistenceAdapter/>", alone),
-        (
-            "persistent='false'",
-            "<kahaDB directory='/s'/>",
-            "~/data/troika alone; …always stored",
-        ),
+        ("persistent='false'", "<kahaDB directory='/s'/>", alone),
         (
             "",
             "<kahaDB directory='/s' useLock='false'/>",

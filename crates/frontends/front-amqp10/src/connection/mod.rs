@@ -61,6 +61,8 @@ pub(crate) struct Amqp10Connection {
     is_undecided: bool,
     /// The broker's session has ended.
     is_ended: bool,
+    /// The client's first header was that of AMQP, and is answered after the login.
+    skips_sasl: bool,
     /// For operators.
     mechanism: &'static str,
     /// The properties of the client's `open`, as a table of AMQP 0-9-1.
@@ -143,6 +145,9 @@ impl Amqp10Connection {
 
     fn protocol_header(&mut self, header: [u8; 8], scope: &mut Amqp10Scope<'_, '_>) {
         let is_first = self.phase == Amqp10Phase::Greeting;
+        if is_first && header == AMQP_HEADER && scope.shared.settings.amqp.sasl_optional {
+            return self.log_in_without_sasl(scope);
+        }
         let expected = if is_first { SASL_HEADER } else { AMQP_HEADER };
         // The answer to a wrong header names the right one (section 2.2).
         scope.out().extend_from_slice(&expected);

@@ -1,7 +1,10 @@
 //! The login (part 5, section 5.3).
 
 use amqp::SaslMechanism;
-use amqp10::{SaslBody, SaslChallenge, SaslCode, SaslMechanisms, SaslOutcome, Symbols, condition};
+use amqp10::{
+    AMQP_HEADER, SASL_HEADER, SaslBody, SaslChallenge, SaslCode, SaslMechanisms, SaslOutcome,
+    Symbols, condition,
+};
 use broker::event::CommandAnswer;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::frontend::TlsIdentity;
@@ -67,6 +70,11 @@ impl Amqp10Connection {
         Ok(())
     }
 
+    pub(super) fn log_in_without_sasl(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
+        self.skips_sasl = true;
+        self.log_in(Some(SaslMechanism::Anonymous), None, scope);
+    }
+
     fn log_in(
         &mut self,
         mechanism: Option<SaslMechanism>,
@@ -124,11 +132,21 @@ impl Amqp10Connection {
             Err(denied) if denied.is_unavailable => SaslCode::SysTemp,
             Err(_) => SaslCode::Auth,
         };
-        SaslBody::Outcome(SaslOutcome {
-            code,
-            additional_data: None,
-        })
-        .write_frame(scope.out());
+        if self.skips_sasl {
+            // The header of SASL tells the client that it must log in (section 2.2).
+            let header = if result.is_ok() {
+                AMQP_HEADER
+            } else {
+                SASL_HEADER
+            };
+            scope.out().extend_from_slice(&header);
+        } else {
+            SaslBody::Outcome(SaslOutcome {
+                code,
+                additional_data: None,
+            })
+            .write_frame(scope.out());
+        }
         let Ok(user) = result else {
             events::login_finished(self.mechanism, scope);
             return self.hang_up("the login was refused", scope);
@@ -141,7 +159,11 @@ impl Amqp10Connection {
         scope.client.rights = Rights::jms(user, scope.client.session, entries);
         events::login_finished(self.mechanism, scope);
         scope.cx.connections.set_authenticated(scope.client.session);
-        self.phase = Amqp10Phase::Authenticated;
+        self.phase = if self.skips_sasl {
+            Amqp10Phase::Opening
+        } else {
+            Amqp10Phase::Authenticated
+        };
     }
 }
 

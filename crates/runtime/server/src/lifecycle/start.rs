@@ -41,6 +41,7 @@ use crate::nodes::cluster_node::{ClusterNode, NodeSurroundings};
 use crate::nodes::replication::Replication;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::reactor::{LINKS, LeadSettings, OperatedState, Reactor, ReactorRequests, waker};
+use crate::setup::deletion_at_start;
 use crate::setup::engine_settings::engine_settings;
 use crate::setup::node_config::rehearse;
 use crate::system::descriptors::DescriptorBudget;
@@ -256,6 +257,8 @@ impl Server {
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
             report::trust(&config.trust());
+        } else {
+            deletion_at_start::warn_in_cluster(config);
         }
         let mut connections = ConnectionTable::new(config.limits.clone(), descriptors.connections);
         let workers = Workers::start(io_threads, cluster.is_some(), &registry, &waker);
@@ -299,6 +302,7 @@ impl Server {
             node,
             handle: control.clone(),
             operator_connections: descriptors.operator_connections,
+            is_start: config.cluster.is_none(),
         };
         let (http_ports, ports): (Vec<_>, Vec<_>) =
             ports.into_iter().partition(|port| port.name.is_http());

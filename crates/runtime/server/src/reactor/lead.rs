@@ -18,12 +18,13 @@ use crate::net::connection::Connection;
 use crate::net::dialling::Dials;
 use crate::net::trunk::members::MemberTrunks;
 use crate::net::workers::exchange::FrontendTask;
+use crate::nodes::cluster_node::own_data;
 use crate::nodes::shared_settings::SharedValues;
 use crate::parts::{CreateFrontends, CreateTracker, FindWebSocket, FrontendSetup};
 use crate::reactor::background_job::BackgroundJob;
 use crate::setup::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::setup::routing_rules::routing_rules;
-use crate::setup::{earlier_data, vhosts};
+use crate::setup::{deletion_at_start, earlier_data, vhosts};
 
 /// What every lead begins with.
 pub(crate) struct LeadSettings {
@@ -37,6 +38,8 @@ pub(crate) struct LeadSettings {
     pub handle: ControlHandle,
     /// Local clients that are admitted beyond the limits of connections.
     pub operator_connections: usize,
+    /// The next lead is the first one of a single node.
+    pub is_start: bool,
 }
 
 pub(super) enum LeadPhase {
@@ -83,11 +86,16 @@ impl Reactor {
         let file = member.map(|(cluster, replica)| cluster.settings.own_file(&config, replica));
         let gather_offsets = self.offsets_of_slaves();
         let has_earlier_data = self.event_loop.engine.found_earlier_data();
+        let is_start = std::mem::take(&mut self.lead.is_start);
+        let has_messages = is_start && own_data::messages(self.event_loop.engine.node()) > 0;
         let prepare = move || {
             if has_earlier_data {
                 earlier_data::mark(&handle)?;
             } else if config.rabbitmq.is_in_its_place {
                 earlier_data::mark_if_new(&handle)?;
+            }
+            if is_start {
+                deletion_at_start::run(&handle, &config, has_messages)?;
             }
             match file {
                 Some(file) => {

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
 
-use amqp10::client::Amqp10Credentials::{Anonymous, External};
+use amqp10::client::Amqp10Credentials::{Anonymous, External, WithoutSasl};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -115,6 +115,27 @@ fn a_client_needs_credentials_where_a_jms_client_needs_them() {
         let found = [Anonymous, password("guest", "wrong")];
         let found = found.map(|credentials| BlockingAmqp10::log_in(dial(at), credentials).is_ok());
         assert_eq!(found, admitted, "{settings}");
+    }
+}
+
+#[test]
+fn a_client_without_sasl_is_admitted_only_like_an_anonymous_one() {
+    for (settings, is_admitted) in [
+        ("", true),
+        ("users = [{ name = 'ann', password = 'sesame' }]", false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(
+            dir.path().join("troika.toml"),
+            format!("amqp.sasl_optional = true\n{settings}"),
+        )
+        .unwrap();
+        let (_server, at) = http::start_at(dir.path(), "amqp");
+        let client = BlockingAmqp10::log_in(dial(at), WithoutSasl);
+        assert_eq!(client.is_ok(), is_admitted, "{settings}");
+        client
+            .into_iter()
+            .for_each(|mut it| it.send_and_receive("orders"));
     }
 }
 

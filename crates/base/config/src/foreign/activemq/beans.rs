@@ -10,10 +10,12 @@ use super::element::{CONTAINER, XmlElement};
 use super::encryptors::is_of_jasypt;
 use super::jetty::{ABSENT, is_of_console};
 use super::translator::{XmlTranslator, parts};
-use crate::foreign::KeyOutcome;
+use crate::foreign::{KeyOutcome, TranslatedKey};
 
 /// Imported files, and property files of one element.
 const FILES_MAX: usize = 32;
+/// The usual `activemq.xml` names this file, and uses none of its properties.
+const CREDENTIALS: &str = "credentials.properties";
 const PLACEHOLDERS: &str = "a source of placeholders";
 const DECRYPTION: &str = "how ENC(…) is decrypted";
 const CONSOLE: &str = "the web console, whose port, TLS and users are reported apart";
@@ -43,6 +45,10 @@ impl XmlTranslator<'_> {
     }
 
     pub(super) fn read_beans(&mut self, documents: &[XmlElement]) {
+        let mut all = documents.iter().flat_map(|document| &document.children);
+        self.is_before_5_17 = all.any(|bean| {
+            bean.written("class").ends_with(".Log4jLogQuery") && bean.written("lazy-init") != "true"
+        });
         let mut has_broker = false;
         for document in documents {
             let beans = match &*document.name {
@@ -153,6 +159,9 @@ impl XmlTranslator<'_> {
                 argument.ignore(NO_CLASSES);
             }
         }
+        for environment in bean.named("environment") {
+            environment.take_whole("system properties and variables, which are always read");
+        }
         let mut found = BTreeMap::new();
         for property in bean.inside("properties/props") {
             if let ("prop", Some(key)) = (&*property.name, self.text(property, "key", "its name")) {
@@ -165,8 +174,19 @@ impl XmlTranslator<'_> {
         let files = self.property_files(bean).and_then(|files| {
             let mut files = files.iter();
             files.try_for_each(|path| {
-                if !may_lack.contains(&Some(true)) || self.exists(path) {
-                    found.extend(self.read_properties(path)?);
+                if may_lack.contains(&Some(true)) && !self.exists(path) {
+                    return Ok(());
+                }
+                match self.read_properties(path) {
+                    // A container gets only the files that were changed.
+                    Err(why) if path.ends_with(CREDENTIALS) && !self.exists(path) => {
+                        self.without_credentials = Some(TranslatedKey {
+                            place: bean.place.clone(),
+                            key: format!("<{}>", bean.name),
+                            outcome: KeyOutcome::Refused(why),
+                        });
+                    }
+                    read => found.extend(read?),
                 }
                 Ok(())
             })

@@ -21,7 +21,9 @@ impl XmlTranslator<'_> {
                 "tempDataStore" | "jobSchedulerStore" => child.ignore(OWN_STORE),
                 "jmsBridgeConnectors" | "proxyConnectors" => child.take(CONTAINER),
                 "services" if child.children.is_empty() => child.take(CONTAINER),
-                "managementContext" if self.opens_jmx_port(child) => child.omit(NO_JMX_PORT),
+                "managementContext" if self.opens_jmx_port(broker, child) => {
+                    child.omit(NO_JMX_PORT)
+                }
                 // The others are read below, or in the catalog.
                 _ => {}
             }
@@ -41,9 +43,9 @@ impl XmlTranslator<'_> {
         self.read_user_id(broker);
     }
 
-    fn opens_jmx_port(&self, holder: &XmlElement) -> bool {
+    fn opens_jmx_port(&self, broker: &XmlElement, holder: &XmlElement) -> bool {
         let opens = |context: &XmlElement| self.has_flag(context, "createConnector", true);
-        holder.children.iter().any(opens)
+        !self.has_flag(broker, "useJmx", false) && holder.children.iter().any(opens)
     }
 
     /// Must follow the connectors and the plugins.

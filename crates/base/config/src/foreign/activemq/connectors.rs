@@ -265,8 +265,11 @@ impl XmlTranslator<'_> {
             ));
             return None;
         }
+        let Some(text) = self.text(connector, "uri", BIND) else {
+            connector.take_whole(CONTAINER);
+            return None;
+        };
         connector.take(CONTAINER);
-        let text = self.text(connector, "uri", BIND)?;
         let malformed = "its uri must be like tcp://0.0.0.0:61616";
         let refused = |why: &str| {
             connector.refuse(why);

@@ -18,11 +18,13 @@ use super::security::XmlUsers;
 use super::translator::{XmlTranslator, parts};
 use crate::activemq::{CONSOLE_SUFFIX, CONSOLE_TAG, HTTP_ONLY_TAG};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Taken};
+use crate::foreign::reasons::NO_REALM;
 use crate::password::verify;
 
 const REALM_FILE: &str = "jetty-realm.properties";
 /// Whether the users of the broker may use the console's port.
 pub(super) const BROKER_USERS: &str = "http.activemq_only_users";
+const NO_LOGIN: &str = "http.activemq_login_optional";
 const ADD_USER: &str = "add an operator with `troika user add --tags administrator`";
 const DEFAULT_PASSWORDS: &str =
     "a password that is its user's name works only from this machine; change it";
@@ -45,14 +47,7 @@ impl XmlTranslator<'_> {
         let usual = ["admin", "admins"].map(String::from);
         let mut constraints = console.constraints.clone();
         if constraints.is_empty() && console.realm.is_some() {
-            let remedy = if is_apart {
-                ADD_USER
-            } else {
-                "the default users exist"
-            };
-            return Changed(format!(
-                "it needs no login, but Troika's console does; {remedy}"
-            ));
+            return self.admit_without_login(console);
         } else if constraints.is_empty() {
             let others = ["user", "users"].map(String::from);
             constraints = vec![
@@ -67,12 +62,17 @@ impl XmlTranslator<'_> {
             }
             Taken(how.into())
         };
+        let unknown_users = || {
+            Omitted(format!(
+                "{NO_REALM}, and a plugin of security ends the default users; {ADD_USER}"
+            ))
+        };
         let users = match self.realm_users(console) {
             Ok(Some(users)) => users,
-            Ok(None) if is_apart => {
-                return Omitted(format!(
-                    "its file does not exist, and a plugin of security ends the default users; {ADD_USER}"
-                ));
+            Ok(None) if is_apart => return unknown_users(),
+            // Without Jetty's files, `login.config` may be only the broker's.
+            Err(_) if is_apart && console.host.is_none() && !self.has_realm_file() => {
+                return unknown_users();
             }
             Ok(None) => return default_users("the default users"),
             Err(why) => {
@@ -160,6 +160,24 @@ impl XmlTranslator<'_> {
         } else {
             Taken("[[users]] with the tag console".into())
         }
+    }
+
+    fn admit_without_login(&mut self, console: &JettyConsole) -> KeyOutcome {
+        if self.has_security_plugin {
+            return Changed(format!(
+                "it needs no login, but Troika's console does; {ADD_USER}"
+            ));
+        }
+        self.settings.set(NO_LOGIN, true.into(), &console.place);
+        if console.is_local() {
+            Taken(NO_LOGIN.into())
+        } else {
+            Changed("it needs no login, but Troika's API admits only this machine without one; set access.trust".into())
+        }
+    }
+
+    fn has_realm_file(&self) -> bool {
+        self.exists(&self.folders.conf.join(REALM_FILE))
     }
 
     /// The password and the tags of each user of the broker.

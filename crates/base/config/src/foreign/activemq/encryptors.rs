@@ -3,6 +3,7 @@
 use super::element::XmlElement;
 use super::jasypt::{DEFAULT_ALGORITHM, JasyptEncryptor};
 use super::translator::XmlTranslator;
+use crate::foreign::reasons::NO_SECRET;
 
 /// Of the key of one value. Jasypt's default is 1,000.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -120,7 +121,7 @@ impl XmlTranslator<'_> {
         }
         if let Some(property) = written("SysPropertyName")? {
             let value = self.placeholders.system_property(&property);
-            let missing = format!("ENC(…) needs the system property {property}");
+            let missing = format!("{NO_SECRET}system property {property}");
             return value.map(|it| Some(it.to_owned())).ok_or(missing);
         }
         written("")

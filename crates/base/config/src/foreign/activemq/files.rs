@@ -57,7 +57,8 @@ impl ActivemqFolders {
 
     /// The file for one of Spring's locations. `conf` is on ActiveMQ's class path.
     pub fn locate(&self, location: &str) -> Result<PathBuf, String> {
-        let location = location.trim();
+        // Java ignores a slash at the end.
+        let location = location.trim().trim_end_matches('/');
         if let Some(path) = location.strip_prefix("file:") {
             return match path.strip_prefix("//") {
                 Some(local) if local.starts_with('/') => Ok(local.into()),

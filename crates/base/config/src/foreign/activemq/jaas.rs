@@ -12,6 +12,7 @@ use super::translator::XmlTranslator;
 use super::{ANONYMOUS, properties};
 use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
 use crate::foreign::REPEATED_BYTES_MAX;
+use crate::foreign::reasons::AS_IN_ACTIVEMQ;
 
 const PROPERTIES_MODULE: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
 const GUEST_MODULE: &str = "org.apache.activemq.jaas.GuestLoginModule";
@@ -226,7 +227,9 @@ impl XmlTranslator<'_> {
                 }
             }
             if !strangers.is_empty() {
-                let why = format!("it has names that no user has, {strangers:?}; blanks count");
+                let why = format!(
+                    "{AS_IN_ACTIVEMQ}it has names that no user has, {strangers:?}; blanks count"
+                );
                 plugin.remark(&groups_file, format!("the group {group}"), Changed(why));
             }
         }

@@ -9,6 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use md5::{Digest, Md5};
 use pbkdf2::pbkdf2_hmac;
+use sha1::Sha1;
 
 use crate::foreign::cbc_mode::in_cbc_mode;
 
@@ -23,6 +24,7 @@ type KeyDerivation = fn(&[u8], &[u8], u32, &mut [u8]);
 enum PbeAlgorithm {
     Des,
     TripleDes,
+    Pkcs12TripleDes,
     Aes(KeyDerivation, usize),
 }
 
@@ -49,7 +51,8 @@ impl PbeAlgorithm {
         let derivation: KeyDerivation = match (hash, cipher) {
             ("MD5", "DES") => return Some(PbeAlgorithm::Des),
             ("MD5", "TRIPLEDES") => return Some(PbeAlgorithm::TripleDes),
-            ("HMACSHA1", _) => pbkdf2_hmac::<sha1::Sha1>,
+            ("SHA1", "DESEDE") => return Some(PbeAlgorithm::Pkcs12TripleDes),
+            ("HMACSHA1", _) => pbkdf2_hmac::<Sha1>,
             ("HMACSHA224", _) => pbkdf2_hmac::<sha2::Sha224>,
             ("HMACSHA256", _) => pbkdf2_hmac::<sha2::Sha256>,
             ("HMACSHA384", _) => pbkdf2_hmac::<sha2::Sha384>,
@@ -68,7 +71,7 @@ impl JasyptEncryptor {
     /// As ActiveMQ's own classes set it up: AES has a random IV.
     pub fn new(algorithm: &str, password: String) -> Result<JasyptEncryptor, String> {
         let algorithm = PbeAlgorithm::named(algorithm).ok_or(
-            "Troika has only the algorithms PBEWithMD5AndDES, PBEWithMD5AndTripleDES and \
+            "Troika has only the algorithms PBEWithMD5AndDES, PBEWithMD5AndTripleDES, PBEWithSHA1AndDESede and \
              PBEWithHmacSHA…AndAES_…; encrypt the value again",
         )?;
         Ok(JasyptEncryptor {
@@ -90,7 +93,9 @@ impl JasyptEncryptor {
         };
         let bytes = bytes.ok_or(DAMAGED)?;
         let zeros = match self.algorithm {
-            PbeAlgorithm::Des | PbeAlgorithm::TripleDes => &[0; 8][..],
+            PbeAlgorithm::Des | PbeAlgorithm::TripleDes | PbeAlgorithm::Pkcs12TripleDes => {
+                &[0; 8][..]
+            }
             PbeAlgorithm::Aes(..) => &[0; 16],
         };
         let mut data = &bytes[..];
@@ -128,6 +133,13 @@ impl JasyptEncryptor {
                 let sums = sums.concat();
                 in_cbc_mode::<des::TdesEde3>(sums.get(..24)?, sums.get(24..)?, data)
             }
+            PbeAlgorithm::Pkcs12TripleDes => {
+                let (key, iv) = (
+                    self.derive_as_pkcs12(1, salt),
+                    self.derive_as_pkcs12(2, salt),
+                );
+                in_cbc_mode::<des::TdesEde3>(&key[..24], &iv[..8], data)
+            }
             PbeAlgorithm::Aes(derive, key_bytes) => {
                 let mut key = vec![0; key_bytes];
                 derive(password, salt, self.iterations, &mut key);
@@ -137,6 +149,33 @@ impl JasyptEncryptor {
                 }
             }
         }
+    }
+
+    /// Two sums of SHA-1, as in appendix B.2 of RFC 7292. `purpose` is 1 for a key, and 2 for an IV.
+    fn derive_as_pkcs12(&self, purpose: u8, salt: &[u8]) -> Vec<u8> {
+        const BLOCK: usize = 64;
+        let filled = |bytes: &[u8]| {
+            let length = bytes.len().next_multiple_of(BLOCK);
+            Vec::from_iter(bytes.iter().copied().cycle().take(length))
+        };
+        let password = self.password.encode_utf16().chain([0]);
+        let password = Vec::from_iter(password.flat_map(u16::to_be_bytes));
+        let (mut input, mut derived) = ([filled(salt), filled(&password)].concat(), Vec::new());
+        for _ in 0..2 {
+            let first = Sha1::digest([&[purpose; BLOCK][..], &input].concat());
+            let sum = (1..self.iterations).fold(first, |sum, _| Sha1::digest(sum));
+            derived.extend(sum);
+            // Each block is a number, which grows by the repeated sum and 1.
+            let addend = filled(&sum);
+            for block in input.chunks_mut(BLOCK) {
+                let mut carry = 1;
+                for (byte, added) in block.iter_mut().zip(&addend).rev() {
+                    let total = u16::from(*byte) + u16::from(*added) + carry;
+                    (*byte, carry) = (total as u8, total >> 8);
+                }
+            }
+        }
+        derived
     }
 }
 

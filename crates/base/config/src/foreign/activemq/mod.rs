@@ -113,6 +113,9 @@ pub fn translate(
     translator.read_console(&documents, &of_jetty);
     translator.read_own_properties();
     let mut settings = translator.settings;
+    if translator.placeholders.has_missed.get() {
+        settings.keys.extend(translator.without_credentials);
+    }
     // Those of the other files and of Java's options come last.
     let further = std::mem::take(&mut settings.keys);
     for document in &documents {

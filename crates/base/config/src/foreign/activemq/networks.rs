@@ -9,12 +9,14 @@ use crate::activemq::NetworkUri;
 use crate::foreign::KeyOutcome::{Changed, Refused, WithoutEffect};
 
 const CONNECTORS: &str = "activemq.network_connectors";
+const REPLAY: &str = "conditionalNetworkBridgeFilterFactory";
 const TUNING: &str = "Troika has no sockets or retries of a bridge to tune";
 const PRIORITY: &str = "decreaseNetworkConsumerPriority";
-/// The file does not say for which release it was written.
-const NEAR_CONSUMERS_FIRST: &str = "<networkConnector> has no decreaseNetworkConsumerPriority, so it is true, as since \
-    ActiveMQ 5.18: the consumers of another broker get only what this broker's consumers have no room for. To share \
-    the messages as ActiveMQ 5.17 and older do, add decreaseNetworkConsumerPriority=\"false\"";
+/// It has the phrase [`NO_RELEASE`](crate::foreign::reasons::NO_RELEASE).
+const NEAR_CONSUMERS_FIRST: &str = "<networkConnector> has no decreaseNetworkConsumerPriority, and the files do not \
+    show the release of ActiveMQ. So it is true, as since 5.18: the consumers of another broker get only what this \
+    broker's consumers have no room for. To share the messages as ActiveMQ 5.17 and older do, add \
+    decreaseNetworkConsumerPriority=\"false\"";
 /// The keys that one key store sets, with its attributes in `<sslContext>` and its system properties.
 #[rustfmt::skip]
 pub(super) const STORES: [&[(&str, &str)]; 2] = [
@@ -74,7 +76,10 @@ impl XmlTranslator<'_> {
                     .and_then(|it| it.as_str())
                     .is_some_and(|it| it.contains("ssl://"));
                 let notes = &mut self.settings.differences;
-                if connector.attribute(PRIORITY).is_none() && !notes.contains(&NEAR_CONSUMERS_FIRST)
+                if self.is_before_5_17 {
+                    table.entry(snake_case(PRIORITY)).or_insert(false.into());
+                } else if connector.attribute(PRIORITY).is_none()
+                    && !notes.contains(&NEAR_CONSUMERS_FIRST)
                 {
                     notes.push(NEAR_CONSUMERS_FIRST);
                 }
@@ -159,7 +164,7 @@ impl XmlTranslator<'_> {
             .clone()
             .filter(|it| it.name == "defaultNetworkBridgeFilterFactory");
         usual.for_each(|it| it.take(USUAL));
-        let mut factories = all.filter(|it| it.name == "conditionalNetworkBridgeFilterFactory");
+        let mut factories = all.filter(|it| it.name == REPLAY);
         let Some(first) = factories.next() else {
             return Table::new();
         };
@@ -171,12 +176,28 @@ impl XmlTranslator<'_> {
         table
             .entry("replay_when_no_consumers")
             .or_insert(false.into());
-        first.mark(Changed(
-            "it holds for all queues of this broker's network connectors".into(),
-        ));
+        if !replays_all_queues(broker, first) {
+            first.mark(Changed(
+                "it holds for all queues of this broker's network connectors".into(),
+            ));
+        }
         factories.for_each(|it| it.ignore("the first one holds for all queues"));
         table
     }
+}
+
+/// Whether the policy of every queue has a factory like this one.
+fn replays_all_queues(broker: &XmlElement, factory: &XmlElement) -> bool {
+    let is_alike = |other: &XmlElement| {
+        let mut names = ["replayWhenNoConsumers", "replayDelay"].into_iter();
+        other.name == REPLAY && names.all(|name| other.written(name) == factory.written(name))
+    };
+    let mut entries = broker.descendants();
+    entries.retain(|it| it.name == "policyEntry" && it.attribute("queue").is_some());
+    entries.iter().any(|it| it.written("queue").trim() == ">")
+        && entries
+            .iter()
+            .all(|it| it.descendants().into_iter().any(is_alike))
 }
 
 /// The URI without [`TUNING_OPTIONS`], and their names.

@@ -17,6 +17,7 @@ use crate::openwire::FRAME_SIZE_MAX;
 const CONNECTIONS: &str = "listeners.connections_of";
 /// For the ports that also serve AMQP 0-9-1, which the file does not limit.
 const AMQP10_CONNECTIONS: &str = "listeners.amqp10_connections_of";
+const WITHOUT_SASL: &str = "amqp.sasl_optional";
 const FRAME_SIZE: &str = "openwire.max_frame_size";
 
 /// The options of AMQP 1.0 with their keys, and how many of their units are one of the key's.
@@ -217,6 +218,12 @@ impl XmlTranslator<'_> {
                 }
                 Ok(0) | Err(_) => Omitted("it must be a number above 0".into()),
             },
+            "wireFormat.allowNonSaslConnections" => {
+                if is_on {
+                    self.set(WITHOUT_SASL, true, connector);
+                }
+                Taken(WITHOUT_SASL.into())
+            }
             "maximumConnections" => Refused("it must be a number above 0".into()),
             _ => CATALOG
                 .outcome(&format!("option.{name}"), value)

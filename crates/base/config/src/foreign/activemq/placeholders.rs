@@ -8,6 +8,7 @@ use std::rc::Rc;
 use super::files::{ActivemqFolders, XmlSurroundings};
 use super::jasypt::{JasyptEncryptor, encrypted_part};
 use crate::foreign::java_options::{JavaProperty, script_variable, system_properties};
+use crate::foreign::reasons::{NO_PLACEHOLDER, NO_SECRET};
 
 /// Placeholders in the name or value of a placeholder.
 const NESTING_MAX: usize = 16;
@@ -29,6 +30,8 @@ pub(super) struct Placeholders<'a> {
     surroundings: XmlSurroundings<'a>,
     work_bytes: Cell<usize>,
     iterations: Cell<u32>,
+    /// No source has had a name that was looked up.
+    pub has_missed: Cell<bool>,
 }
 
 impl<'a> Placeholders<'a> {
@@ -77,6 +80,7 @@ impl<'a> Placeholders<'a> {
             surroundings,
             work_bytes: Cell::new(0),
             iterations: Cell::new(0),
+            has_missed: Cell::new(false),
         }
     }
 
@@ -94,7 +98,7 @@ impl<'a> Placeholders<'a> {
         let XmlSurroundings { read, variable } = self.surroundings;
         let assigned = script_variable(&self.scripts, name, read, variable);
         let value = assigned.map(|it| it.value).or_else(|| variable(name));
-        value.ok_or(format!("ENC(…) needs the environment variable {name}"))
+        value.ok_or(format!("{NO_SECRET}environment variable {name}"))
     }
 
     /// A value in clear stays as it is.
@@ -140,7 +144,7 @@ impl<'a> Placeholders<'a> {
                 _ => break,
             };
             let found = found.or(default.map(String::from));
-            let found = found.ok_or_else(|| format!("{source} has no {name}"))?;
+            let found = found.ok_or_else(|| format!("{NO_PLACEHOLDER}{source}['{name}']"))?;
             self.count_work(found.len())?;
             value.extend([before, &found]);
             rest = after;
@@ -183,7 +187,7 @@ impl<'a> Placeholders<'a> {
                 Some((name, default)) => (name, Some(default.to_owned())),
                 None => (&*inner, None),
             };
-            let missing = || format!("no property file or environment variable defines {name}");
+            let missing = || format!("{NO_PLACEHOLDER}{name}");
             let found = self.find(name)?.or(default).ok_or_else(missing)?;
             check_clear(&found)?;
             value += before;
@@ -198,6 +202,7 @@ impl<'a> Placeholders<'a> {
             Some((value, encryptor)) => (Some(value.clone()), encryptor),
             None => (self.outside_files(name), &self.first_encryptor),
         };
+        self.has_missed.update(|missed| missed || value.is_none());
         match (value, encryptor) {
             (Some(value), Some(encryptor)) => match self.decrypted(&value, encryptor) {
                 Ok(clear) => Ok(Some(clear)),

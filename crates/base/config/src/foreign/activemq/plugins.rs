@@ -79,7 +79,7 @@ impl XmlTranslator<'_> {
         for policy in listed.into_iter().filter(is_policy) {
             let patterns = self.patterns(policy, REDELIVERY);
             if patterns.is_empty() {
-                policy.refuse("it needs queue or topic");
+                self.refuse_without_patterns(policy);
             }
             policies.extend(self.for_each_pattern(
                 policy,

@@ -56,7 +56,7 @@ impl XmlTranslator<'_> {
             {
                 entry.omit("temporary destinations have no policies");
             } else {
-                entry.refuse("it needs queue or topic");
+                self.refuse_without_patterns(entry);
             }
         }
         let defaults = broker.inside("destinationPolicy/policyMap/defaultEntry");

@@ -124,7 +124,7 @@ impl XmlTranslator<'_> {
             {
                 let patterns = self.patterns(entry, AUTHORIZATION);
                 if patterns.is_empty() {
-                    entry.refuse("it needs queue or topic");
+                    self.refuse_without_patterns(entry);
                 }
                 let rights = self.rights(entry);
                 let patterns = joined_if_large(patterns, &rights);

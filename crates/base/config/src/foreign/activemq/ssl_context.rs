@@ -10,6 +10,7 @@ use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
 use crate::foreign::catalog::fulfilled;
 use crate::foreign::java_options::JavaProperty;
 use crate::foreign::java_tls::JavaTlsOffer;
+use crate::foreign::reasons::{NO_KEY_STORE, UNNOTICED};
 
 pub(super) const CERTIFICATE: &str = "tls.certificate";
 pub(super) const CLIENT_CA: &str = "tls.client_ca";
@@ -39,9 +40,9 @@ impl XmlTranslator<'_> {
         let contexts = broker.inside("sslContext");
         for context in contexts.iter().filter(|it| it.name == "sslContext") {
             match tls {
-                ConnectorTls::Plain => {
-                    context.omit("no transport connector uses TLS; add one with ssl://")
-                }
+                ConnectorTls::Plain => context.omit(&format!(
+                    "{UNNOTICED}no transport connector uses TLS; add one with ssl://"
+                )),
                 _ => self.read_key_stores(context, tls),
             }
         }
@@ -55,7 +56,7 @@ impl XmlTranslator<'_> {
             // Without one, the server does not start unless troika.toml has this key.
             let outcome = match self.take_java_store(broker, key, property) {
                 true => Taken(key.into()),
-                false => Changed(format!("there is none, so troika.toml must set {key}")),
+                false => Changed(format!("{NO_KEY_STORE}{key}")),
             };
             let name = format!("the system property javax.net.ssl.{property}");
             broker.remark(&broker.place, name, outcome);

@@ -6,6 +6,7 @@ use super::element::{CONTAINER, USUAL, XmlElement};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::Flag;
 use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
+use crate::foreign::reasons::UNNOTICED;
 
 /// What a store is taken as, unless Troika's own settings place the data.
 pub(super) const SHARED: &str =
@@ -26,6 +27,12 @@ const DATABASES: [&str; 4] = [
 ];
 /// The attributes for a store's folder, in ActiveMQ 5 and before.
 const FOLDERS: [&str; 3] = ["directory", "dir", "dataDirectory"];
+/// Attributes of `<broker>` with our keys.
+#[rustfmt::skip]
+const DELETES: [(&str, &str); 2] = [
+    ("deleteAllMessagesOnStartup", "openwire.delete_queues_at_start"),
+    ("deleteAllScheduledMessagesOnStartup", "openwire.delete_jobs_at_start"),
+];
 const FILE_LOCKER: &str = "shared-file-locker";
 const UNSHARED: &str = "this broker has data of its own, and is neither master nor slave";
 const PAIR_REMEDY: &str = "for master and slave, give both brokers one <kahaDB directory> on shared \
@@ -53,6 +60,7 @@ impl XmlTranslator<'_> {
             || stores
                 .iter()
                 .any(|it| it.name == "memoryPersistenceAdapter");
+        self.read_deletions(broker, is_in_memory);
         if is_in_memory {
             // ActiveMQ takes no lock then.
             let stores = stores.iter().filter(|it| {
@@ -74,11 +82,12 @@ impl XmlTranslator<'_> {
         };
         for (part, name) in named {
             let how = "all messages are in the first directory, which alone makes master and slave";
-            part.mark_attributes(name, &Changed(how.into()));
+            part.mark_attributes(name, &Changed(format!("{UNNOTICED}{how}")));
         }
         if store.is_none() {
-            let why =
-                format!("its folder is unknown, so {UNSHARED}; name it in the attribute directory");
+            let why = format!(
+                "{UNNOTICED}its folder is unknown, so {UNSHARED}; name it in the attribute directory"
+            );
             let stores = stores.iter().filter(|it| FILE_STORES.contains(&&*it.name));
             stores.for_each(|store| store.mark(Changed(why.clone())));
         }
@@ -86,6 +95,21 @@ impl XmlTranslator<'_> {
             fails_if_locked,
             ..store
         });
+    }
+
+    /// Troika stores every persistent message. For a broker without a store, the next start deletes them.
+    fn read_deletions(&mut self, broker: &XmlElement, is_in_memory: bool) {
+        self.value_or_omit(
+            broker,
+            "persistent",
+            Flag,
+            if is_in_memory { DELETES[0].1 } else { USUAL },
+        );
+        for (name, key) in DELETES {
+            if self.value_or_omit(broker, name, Flag, key) == Some(true.into()) || is_in_memory {
+                self.set(key, true, broker);
+            }
+        }
     }
 
     /// Reads all but the folder. Returns whether a start fails while another broker has the lock.
@@ -124,7 +148,7 @@ impl XmlTranslator<'_> {
         false
     }
 
-    /// Leaves the outcome of the attribute to the catalog.
+    /// Does not mark the attribute.
     pub(super) fn has_flag(&self, element: &XmlElement, name: &str, value: bool) -> bool {
         let text = self.placeholders.resolve(element.written(name));
         text.is_ok_and(|text| Flag.parse(&text) == Ok(Some(value.into())))

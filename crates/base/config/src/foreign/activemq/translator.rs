@@ -12,7 +12,7 @@ use super::files::{ActivemqFolders, XmlSurroundings};
 use super::placeholders::Placeholders;
 use super::properties;
 use crate::foreign::java_tls::JavaTlsOffer;
-use crate::foreign::{KeyOutcome, TranslatedSettings};
+use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
 
 /// Of all files that the first one names. A file counts each time that it is read, and with at least `READ_BYTES_MIN`.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -100,6 +100,10 @@ pub(super) struct XmlTranslator<'a> {
     pub copied_bytes: Cell<usize>,
     /// The file has a plugin for authentication or authorization.
     pub has_security_plugin: bool,
+    /// The files have a bean with which ActiveMQ 5.17 and later do not start.
+    pub is_before_5_17: bool,
+    /// The outcome of a configurer whose `credentials.properties` is missing, if a placeholder may need that file.
+    pub without_credentials: Option<TranslatedKey>,
     /// What Java's properties leave of TLS. `None` until a port needs it.
     pub java_offer: Option<JavaTlsOffer>,
     read_bytes: Cell<usize>,
@@ -115,6 +119,8 @@ impl<'a> XmlTranslator<'a> {
             surroundings,
             copied_bytes: Cell::new(0),
             has_security_plugin: false,
+            is_before_5_17: false,
+            without_credentials: None,
             java_offer: None,
             read_bytes: Cell::new(0),
         }
@@ -206,6 +212,19 @@ impl<'a> XmlTranslator<'a> {
             element.refuse("it must have either queue or topic");
         }
         patterns
+    }
+
+    /// For an element without [`XmlTranslator::patterns`]. If it has such an attribute, that is refused already.
+    pub fn refuse_without_patterns(&self, element: &XmlElement) {
+        if element
+            .attribute("queue")
+            .or(element.attribute("topic"))
+            .is_some()
+        {
+            element.take_whole("an entry whose destinations are unknown");
+        } else {
+            element.refuse("it needs queue or topic");
+        }
     }
 
     pub fn set(&mut self, key: &'static str, value: impl Into<Value>, element: &XmlElement) {

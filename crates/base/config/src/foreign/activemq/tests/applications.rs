@@ -172,7 +172,10 @@ fn a_value_can_come_from_outside_the_files() {
     ] {
         assert_eq!(config(&named(written), &[]).activemq.broker_name, expected);
     }
-    assert!(refusal(&named("#{systemEnvironment['OTHER']}"), &[]).contains("has no OTHER"));
+    assert!(
+        refusal(&named("#{systemEnvironment['OTHER']}"), &[])
+            .contains("defines systemEnvironment['OTHER']")
+    );
     assert!(refusal(&named("#{other['a']}"), &[]).contains("no expression"));
     for (mode, expected) in [("OVERRIDE", "7"), ("FALLBACK", "1")] {
         let xml = format!(
@@ -239,4 +242,60 @@ fn a_certificate_has_the_groups_of_its_line() {
         assert!(found.openwire.certificate_only && !found.access.activemq_anonymous);
     }
     assert!(refusal(&xml(dual, "mqtt+ssl"), &files).contains("would get in with a password"));
+}
+
+#[test]
+fn a_broker_without_a_store_starts_without_messages() {
+    for (xml, expected) in [
+        ("<broker persistent='true'/>", [false, false]),
+        ("<broker persistent='false'/>", [true, true]),
+        (
+            "<broker><persistenceAdapter><memoryPersistenceAdapter/></persistenceAdapter></broker>",
+            [true, true],
+        ),
+        ("<broker deleteAllMessagesOnStartup='true'/>", [true, false]),
+        (
+            "<broker deleteAllMessagesOnStartup='${undefined}'/>",
+            [false, false],
+        ),
+    ] {
+        let found = config(xml, &[]).openwire;
+        assert_eq!(
+            [found.delete_queues_at_start, found.delete_jobs_at_start],
+            expected,
+            "{xml}"
+        );
+    }
+}
+
+#[test]
+fn the_file_of_credentials_may_be_missing_only_if_no_placeholder_is() {
+    let xml = |name: &str| {
+        format!(
+            "<beans><property-placeholder location='file:${{activemq.conf}}/credentials.properties'/>\
+             <broker brokerName='{name}'/></beans>"
+        )
+    };
+    assert_eq!(config(&xml("${FROM_SHELL}"), &[]).activemq.broker_name, "7");
+    for name in ["${name}", "${name:usual}"] {
+        assert!(refusal(&xml(name), &[]).contains("cannot read /b/conf/credentials.properties"));
+    }
+}
+
+#[test]
+fn the_log_bean_of_old_releases_chooses_their_priority_of_network_consumers() {
+    for (bean, expected) in [
+        ("", None),
+        (
+            "<bean class='io.fabric8.insight.log.log4j.Log4jLogQuery'/>",
+            Some(false),
+        ),
+    ] {
+        let xml = format!(
+            "<beans><broker><networkConnectors><networkConnector uri='static:(tcp://b:1)'/></networkConnectors>\
+             </broker>{bean}</beans>"
+        );
+        let connectors = config(&xml, &[]).activemq.network_connectors;
+        assert_eq!(connectors[0].decrease_network_consumer_priority, expected);
+    }
 }

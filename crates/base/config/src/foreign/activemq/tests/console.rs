@@ -328,3 +328,23 @@ fn the_port_has_the_console_unless_the_management_port_is_more_restricted() {
         );
     }
 }
+
+#[test]
+fn a_console_without_a_login_needs_none_unless_the_broker_is_secured() {
+    let jetty = "<beans><bean class='x.HashLoginService'/>\
+        <bean class='x.Constraint'><property name='authenticate' value='false'/></bean></beans>";
+    let secured = XML.replace("<broker/>", &with_plugins(ANN));
+    let usual = format!("<beans>{REALM}</beans>");
+    for (xml, jetty, expected) in [
+        (XML, jetty, true),
+        (&secured, jetty, false),
+        (XML, &usual, false),
+    ] {
+        assert_eq!(
+            config(xml, &[("jetty.xml", jetty)])
+                .http
+                .activemq_login_optional,
+            expected
+        );
+    }
+}

@@ -50,6 +50,8 @@ fn placeholders_are_decrypted_with_each_algorithm() {
         ("PBEWithMD5AndTripleDES", "", "7rUz5x/XaL2iWDjh8Vu+Mg=="),
         ("PBEWithMD5AndTripleDES", RANDOM_IV, "XF+6QUxS3libEUL33O2EYnprenBqH2WY"),
         ("PBEWithMD5AndTripleDES", &zero_salt, "lZFySwzmbfc="),
+        ("PBEWithSHA1AndDESede", "", "3sAWnzFw/I8lKE8Jjj34Dg=="),
+        ("PBEWITHSHA1ANDDESEDE", RANDOM_IV, "RNZ1jx5WfS9l4cmJorpTz1bHF8KrklmB"),
         ("PBEWithHmacSHA1AndAES_128", RANDOM_IV, "9IMx5sUQ8kDBlkMFaM69ksWLCUP07DEAIuD09CAAIWUMbVW+TTOta8EOKcVbTVae"),
         ("PBEWithHmacSHA224AndAES_256", RANDOM_IV, "g7aV2NbQcia4XTAP+9kztMH0h+ibCr+XUf8f1ndtb6nfoleCYdcWTKiXmY3P5Fz+"),
         ("PBEWITHHMACSHA256ANDAES_256", RANDOM_IV, "5YEfyCEruAEGslJbpZOudsXQqitWMESsCxFEc33mjZoC7/jARSIJz24DCr8qNZUY"),
