@@ -443,9 +443,8 @@ impl ServerConfig {
             is_image,
             is_node: node.is_some(),
             has_nodes: keys::is_set(&table, "cluster.nodes"),
-            has_mqtt_plugin: false,
-            has_stream_plugin: false,
             has_links: table.contains_key("cluster") || (node.is_some() && !is_standby),
+            ..Default::default()
         };
         warnings.extend(tls::warnings(&table));
         let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, around)?;

@@ -354,6 +354,14 @@ pub fn from_rabbitmq(text: &str, algorithm: &str) -> Result<String, String> {
     Ok(FastHash { scheme, salt, hash }.to_text())
 }
 
+/// Whether a text is Base64, but too long or too short for a hash of this algorithm of RabbitMQ.
+pub fn has_wrong_length(text: &str, algorithm: &str) -> bool {
+    let mut schemes = Scheme::ALL.into_iter();
+    let scheme = schemes.find(|scheme| scheme.rabbitmq_name() == algorithm);
+    let found = scheme.zip(decode(text).filter(|bytes| !bytes.is_empty()));
+    found.is_some_and(|(scheme, bytes)| bytes.len() != SALT_BYTES + scheme.hash_bytes())
+}
+
 /// Marks a hash that only this broker can check.
 const OWN_ALGORITHM: &str = "troika";
 

@@ -60,6 +60,13 @@ pub(super) fn rabbitmq_source(
     file.or(variable.map(|(name, _)| name.clone()))
 }
 
+/// Like [`rabbitmq_source`], for a path that may be that of any broker.
+fn source_among_brokers(path: &Path) -> Option<String> {
+    let is_rocketmqs = !path.is_dir() && !rocketmq::find(path).is_empty();
+    let is_other = is_rocketmqs || activemq::find(path).is_some();
+    rabbitmq_source(Some(path), &[]).filter(|_| !is_other)
+}
+
 impl ServerConfig {
     /// Opens the ports of enabled plugins. Lets those give way that neither a setting names nor the original opens.
     pub(super) fn let_unasked_ports_yield(
@@ -102,11 +109,14 @@ impl ServerConfig {
 }
 
 impl TranslatedSettings {
+    /// Whether a file, or any in a folder, is one that sets a server up like RabbitMQ.
+    pub fn is_of_rabbitmq(path: &Path) -> bool {
+        source_among_brokers(path).is_some()
+    }
+
     /// Adds what a server would imply for STOMP and MQTT, if these settings are from a file or folder of RabbitMQ's.
     pub fn with_plugins_of(self, path: &Path) -> TranslatedSettings {
-        let is_rocketmqs = !path.is_dir() && !rocketmq::find(path).is_empty();
-        let is_other = is_rocketmqs || activemq::find(path).is_some();
-        match rabbitmq_source(Some(path), &[]).filter(|_| !is_other) {
+        match source_among_brokers(path) {
             Some(place) => self.with_rabbitmq_plugins(&Table::new(), &place),
             None => self,
         }

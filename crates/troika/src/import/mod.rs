@@ -1,6 +1,7 @@
 //! `troika import`: prints the `troika.toml` for the configuration of another broker, and a verdict.
 
 mod machine;
+mod rabbitmq;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -10,7 +11,6 @@ use clap::Args;
 use config::foreign::rocketmq::{self, ImportedCluster};
 use config::foreign::{TranslatedSettings, activemq};
 use config::{ConfigError, ServerConfig};
-use control::rabbitmq::definitions::load;
 use terminal::say::{complain, complain_plainly, print};
 
 use verdict::ImportVerdict;
@@ -58,7 +58,8 @@ pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
 }
 
 fn import_file(file: &Path) -> Result<ImportVerdict, String> {
-    let translation = match TranslatedSettings::of_file(file) {
+    let variables = rabbitmq::variables(file);
+    let translation = match TranslatedSettings::with_variables(file, &variables) {
         Ok(translation) => translation.with_plugins_of(file),
         Err(error @ ConfigError::Unreadable { .. }) => return Err(error.to_string()),
         Err(error) => {
@@ -73,11 +74,24 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     let translation = translation.without_store();
     report(&translation);
     let text = translation.to_toml();
-    print(format_args!("{text}"));
+    // The printed text does not have the values of variables, which may be passwords.
+    if variables.is_empty() {
+        print(format_args!("{text}"));
+    } else if let Ok(of_files) = TranslatedSettings::of_file(file) {
+        print(format_args!("{}", of_files.with_plugins_of(file).to_toml()));
+    }
+    if translation.keys.is_empty() && file.is_dir() && !TranslatedSettings::is_of_rabbitmq(file) {
+        verdict.add_unchecked("the folder, which has no file that a broker reads".into());
+    }
     if let Some(config) = parse_printed(&text, &mut verdict) {
-        check_shovels(&config, &mut verdict);
         machine::check(&config, &mut verdict);
-        check_definitions(config, file, &mut verdict);
+        rabbitmq::check(file, &translation, &config, &mut verdict);
+    } else if !verdict.has_obstacles() && TranslatedSettings::is_of_rabbitmq(file) {
+        // Only values that this machine lacks are missing.
+        match parse(&text) {
+            Ok(config) => rabbitmq::check(file, &translation, &config, &mut verdict),
+            Err(_) => verdict.add_unchecked("all that depends on these values".into()),
+        }
     }
     Ok(verdict)
 }
@@ -116,15 +130,6 @@ fn report(translation: &TranslatedSettings) {
     }
 }
 
-/// The server starts without a static shovel that it cannot run.
-fn check_shovels(config: &ServerConfig, verdict: &mut ImportVerdict) {
-    for (name, definition) in &config.rabbitmq.shovels {
-        if let Err(why) = bridge::shovel::check_static(&definition.0) {
-            verdict.add_difference(format!("the static shovel {name:?} does not run: {why}"));
-        }
-    }
-}
-
 /// The configuration of a server with the printed `text`, or `None` after an error message.
 fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig> {
     if !verdict.starts() {
@@ -133,10 +138,7 @@ fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig
         ));
         return None;
     }
-    // The nodes have their own names; this machine need not be one of them.
-    let is_for_pods = text.contains("discovery = \"ordinal\"");
-    let name = is_for_pods.then(|| ("RABBITMQ_NODENAME".into(), "rabbit@pod-0".into()));
-    ServerConfig::parse(Path::new("troika.toml"), text, name, [])
+    parse(text)
         .inspect_err(|error| {
             complain(format_args!(
                 "a server would refuse the printed configuration: {error}"
@@ -146,24 +148,9 @@ fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig
         .ok()
 }
 
-/// Imports the definitions file on trial. Its path is that of the server's machine, so a file of the same name beside
-/// the configuration also counts.
-fn check_definitions(mut config: ServerConfig, source: &Path, verdict: &mut ImportVerdict) {
-    let Some(named) = config.definitions.file.take() else {
-        return;
-    };
-    let folder = Some(source).filter(|it| it.is_dir()).or(source.parent());
-    let beside = folder.zip(named.file_name());
-    let beside = beside.map(|(folder, name)| folder.join(name));
-    let mut places = [named.clone()].into_iter().chain(beside);
-    let Some(file) = places.find(|path| path.exists()) else {
-        return verdict.add_unchecked(format!(
-            "the definitions in {}, which is neither there nor beside the configuration",
-            named.display()
-        ));
-    };
-    match load::losses(&file, &config) {
-        Ok(notes) => verdict.add_definitions(notes),
-        Err(reason) => verdict.add_failed_import(format!("{}: {reason}", file.display())),
-    }
+fn parse(text: &str) -> Result<ServerConfig, ConfigError> {
+    // The nodes have their own names; this machine need not be one of them.
+    let is_for_pods = text.contains("discovery = \"ordinal\"");
+    let name = is_for_pods.then(|| ("RABBITMQ_NODENAME".into(), "rabbit@pod-0".into()));
+    ServerConfig::parse(Path::new("troika.toml"), text, name, [])
 }

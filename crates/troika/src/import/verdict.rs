@@ -5,7 +5,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use api::definitions::{DefinitionNote, DefinitionOutcome};
-use config::foreign::reasons::{is_of_this_machine, is_unnoticed, missing_key};
+use config::foreign::reasons::{NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
 use config::foreign::{KeyOutcome, TranslatedSettings};
 
 /// With `--strict`, for files that work with differences, or that were not checked whole.
@@ -30,6 +30,8 @@ pub struct ImportVerdict {
     differences: Findings,
     /// What the files name, but this machine does not have.
     unchecked: Findings,
+    /// What a server needs beside the files. The original needs such variables, too.
+    conditions: Findings,
     /// Without some of that, a server refuses the configuration.
     is_incomplete: bool,
     /// The number of settings whose absence nobody notices.
@@ -50,6 +52,9 @@ impl ImportVerdict {
             let subject = || Some(format!("{} ({})", key.key, key.place));
             match &key.outcome {
                 KeyOutcome::Taken(_) => {}
+                KeyOutcome::WithoutEffect(why) if why == NO_MATCH => {
+                    verdict.unchecked.add(subject(), why.clone());
+                }
                 KeyOutcome::WithoutEffect(_) => verdict.trifles += 1,
                 KeyOutcome::Omitted(why) if why.starts_with(UNKNOWN_TO_ORIGINAL) => {
                     verdict.trifles += 1;
@@ -126,21 +131,26 @@ impl ImportVerdict {
         self.unchecked.add(None, reason);
     }
 
+    pub fn add_condition(&mut self, reason: &str) {
+        self.conditions.add(None, reason.to_owned());
+    }
+
+    pub fn add_trifle(&mut self) {
+        self.trifles += 1;
+    }
+
     /// Adds what the import of a definitions file loses.
-    pub fn add_definitions(&mut self, notes: Vec<DefinitionNote>) {
-        for note in notes {
-            let subject = match (note.name.as_str(), &note.vhost) {
-                ("", _) => note.category,
-                (name, None) => format!("{name:?} of the {}", note.category),
-                (name, Some(vhost)) => format!("{name:?} of the {} in {vhost:?}", note.category),
-            };
-            let reason = match note.outcome {
-                DefinitionOutcome::Created | DefinitionOutcome::Changed => continue,
-                DefinitionOutcome::Approximated => note.reason,
-                DefinitionOutcome::Refused => format!("left out: {}", note.reason),
-            };
-            self.differences.add(Some(subject), reason);
-        }
+    pub fn add_definition(&mut self, note: &DefinitionNote) {
+        let reason = match note.outcome {
+            DefinitionOutcome::Created | DefinitionOutcome::Changed => return,
+            DefinitionOutcome::Approximated => note.reason.clone(),
+            DefinitionOutcome::Refused => format!("left out: {}", note.reason),
+        };
+        self.differences.add(Some(subject_of(note)), reason);
+    }
+
+    pub fn has_obstacles(&self) -> bool {
+        !self.obstacles.is_empty()
     }
 
     pub fn starts(&self) -> bool {
@@ -160,6 +170,15 @@ impl ImportVerdict {
         } else {
             ExitCode::from(DIFFERS)
         }
+    }
+}
+
+/// The object that a note is about.
+pub fn subject_of(note: &DefinitionNote) -> String {
+    match (note.name.as_str(), &note.vhost) {
+        ("", _) => note.category.clone(),
+        (name, None) => format!("{name:?} of the {}", note.category),
+        (name, Some(vhost)) => format!("{name:?} of the {} in {vhost:?}", note.category),
     }
 }
 
@@ -183,6 +202,13 @@ impl fmt::Display for ImportVerdict {
         }
         if !self.unchecked.is_empty() {
             write!(f, "\nThis was not checked:{}", self.unchecked)?;
+        }
+        if !self.conditions.is_empty() {
+            write!(
+                f,
+                "\nThis depends on the server's environment:{}",
+                self.conditions
+            )?;
         }
         match self.trifles {
             0 => Ok(()),

@@ -5,13 +5,18 @@ use std::process::Command;
 
 /// Imports the first file. `codes` are the exit codes without and with `--strict`.
 fn check(files: &[(&str, &str)], codes: [i32; 2], parts: &[&str]) {
+    check_path(files[0].0, files, codes, parts);
+}
+
+/// Imports `path` in a folder with these files.
+fn check_path(path: &str, files: &[(&str, &str)], codes: [i32; 2], parts: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in files {
         fs::write(dir.path().join(name), text).unwrap();
     }
     for (flag, code) in [None, Some("--strict")].into_iter().zip(codes) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
-        command.current_dir(&dir).args(["import", files[0].0]);
+        command.current_dir(&dir).args(["import", path]);
         let output = command.args(flag).output().unwrap();
         let said = String::from_utf8(output.stderr).unwrap();
         let (_, verdict) = said.split_once("Verdict: ").expect(&said);
@@ -102,4 +107,96 @@ fn what_this_machine_lacks_is_not_checked() {
         ("broker.ks", "no key"),
     ];
     check(&files, [0, 1], &["it does not work", "tls.certificate"]);
+}
+
+#[test]
+fn what_rabbitmq_ignores_in_definitions_is_no_difference() {
+    let conf = ("rabbitmq.conf", "load_definitions = all.json");
+    let all = r#"{"comment": "a",
+        "users": [{"name": "app", "password": "sesame", "tags": ""},
+                  {"name": "old", "password_hash": "admin123", "tags": "",
+                   "hashing_algorithm": "rabbit_password_hashing_sha256"}],
+        "permissions": [{"vhost": "/", "user": "old", "configure": "", "write": "", "read": ""},
+                        {"vhost": "/", "user": "gone", "configure": "", "write": "", "read": ""}],
+        "policies": [{"vhost": "/", "name": "ha", "pattern": "", "definition": {"ha-mode": "all"}}],
+        "queues": [{"vhost": "/", "name": "q", "description": "a"}],
+        "bindings": [{"vhost": "/", "source": "amq.topic", "destination": "gone", "destination_type": "queue"}]}"#;
+    let expected = "it works as it is.\n6 settings have no effect";
+    check(&[conf, ("all.json", all)], [0, 0], &[expected]);
+    let log = all.replace("amq.topic", "amq.rabbitmq.log");
+    let log = log.replace(r#""destination": "gone""#, r#""destination": "q""#);
+    let expected = "differences:\n- \"amq.rabbitmq.log\" of the bindings";
+    check(&[conf, ("all.json", &log)], [0, 4], &[expected]);
+}
+
+#[test]
+fn what_this_machine_lacks_of_rabbitmqs_is_not_checked() {
+    let encrypted = r#"[{rabbit, [{default_pass, {encrypted, <<"abcd">>}},
+        {config_entry_decoder, [{passphrase, {file, "/nowhere/phrase"}}]}]}]."#;
+    for (name, text, code) in [
+        ("rabbitmq.conf", "default_pass = $(NOT_SET_HERE)", 1),
+        ("rabbitmq.conf", "default_pass = $(</nowhere/secret)", 1),
+        ("rabbitmq.conf", "heartbeat = {{ seconds }}", 1),
+        ("rabbitmq.conf", "include /nowhere/*.conf", 0),
+        (
+            "rabbitmq.conf",
+            "amqp_client.ssl_options.cacertfile = /nowhere/ca.pem",
+            0,
+        ),
+        ("rabbitmq-env.conf", "CONFIG_FILE=/nowhere/own", 1),
+        ("advanced.config", encrypted, 1),
+        ("definitions.json", "{}", 0),
+        ("rabbitmq.conf.j2", "heartbeat = 1", 0),
+    ] {
+        check_path(
+            ".",
+            &[(name, text)],
+            [code, 4],
+            &["it works as it is", "not checked"],
+        );
+    }
+    let env = (
+        "rabbitmq-env.conf",
+        "CONFIG_FILE=/nowhere/own\nMNESIA_BASE=/nowhere",
+    );
+    check_path(
+        ".",
+        &[env, ("own.config", "[].")],
+        [0, 0],
+        &["it works as it is."],
+    );
+    check_path(
+        ".",
+        &[env, ("own.conf", "hartbeat = 1")],
+        [1, 1],
+        &["does not work"],
+    );
+}
+
+#[test]
+fn the_verdict_says_who_cannot_log_in_from_other_machines() {
+    let conf = |text| [("rabbitmq.conf", text)];
+    check(
+        &conf("heartbeat = 1"),
+        [0, 0],
+        &["environment:\n- the files let nobody"],
+    );
+    let cluster = "cluster_formation.classic_config.nodes.1 = rabbit@a";
+    check(&conf(cluster), [0, 0], &["RABBITMQ_ERLANG_COOKIE"]);
+    let admin = (
+        "all.json",
+        r#"{"users": [{"name": "admin", "password": "admin", "tags": ""}]}"#,
+    );
+    let local = ("rabbitmq.conf", "load_definitions = all.json");
+    check(&[local, admin], [0, 4], &["differences:\n- the user admin"]);
+    let released = (
+        "rabbitmq.conf",
+        "load_definitions = all.json\nloopback_users.admin = false",
+    );
+    check(&[released, admin], [0, 0], &["it works as it is."]);
+    let both = [
+        ("rabbitmq.conf", "heartbeat = 1"),
+        ("rabbitmq.config", "[]."),
+    ];
+    check_path(".", &both, [0, 4], &["which RabbitMQ ignores"]);
 }

@@ -60,6 +60,17 @@ impl Default for Tags {
 }
 
 impl UserDefinition {
+    /// Removes a hash that RabbitMQ stores, although no password matches it. Returns whether there was one.
+    pub fn take_useless_hash(&mut self) -> bool {
+        let algorithm = self.hashing_algorithm.as_deref().unwrap_or_default();
+        let is_useless =
+            self.password.is_none() && password::has_wrong_length(&self.password_hash, algorithm);
+        if is_useless {
+            self.password_hash.clear();
+        }
+        is_useless
+    }
+
     pub fn to_spec(
         &self,
         known: Option<&UserSpec>,

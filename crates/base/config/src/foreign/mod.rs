@@ -97,12 +97,26 @@ impl fmt::Display for TranslatedKey {
 impl TranslatedSettings {
     /// Translates a file of another broker, or a folder of them.
     pub fn of_file(path: &Path) -> Result<TranslatedSettings, ConfigError> {
+        TranslatedSettings::with_variables(path, &[])
+    }
+
+    /// Like [`TranslatedSettings::of_file`], with RabbitMQ's variables above its files.
+    pub fn with_variables(
+        path: &Path,
+        variables: &[(String, String)],
+    ) -> Result<TranslatedSettings, ConfigError> {
         if !path.is_dir() && !rocketmq::find(path).is_empty() {
             return rocketmq::translate(path, None, rocketmq::SettingsAboveConf::default());
         }
         match activemq::find(path) {
             Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
-            None => rabbitmq::translate(Some(path), &[], rabbitmq::ConfSurroundings::default()),
+            None => {
+                let around = rabbitmq::ConfSurroundings {
+                    is_trial: true,
+                    ..Default::default()
+                };
+                rabbitmq::translate(Some(path), variables, around)
+            }
         }
     }
 

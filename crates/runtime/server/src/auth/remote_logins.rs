@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::access::chained::guessed_name;
 use crate::auth::lockouts::Lockouts;
-use crate::setup::users::{DEFAULT_USERS, has_default_secret, is_built_in};
+use crate::setup::users::{DEFAULT_USERS, admit_others, has_default_secret, is_built_in};
 
 const LOOPBACK_ONLY: &str = "user is restricted to loopback";
 const DEFAULT_PASSWORD: &str = "a default password works from this machine only; change it, or name \
@@ -199,6 +199,11 @@ impl RemoteLogins {
 pub(crate) fn is_lifted(trust: &Trust, user: &UserSpec) -> bool {
     let is_in = |names: &[String]| names.iter().any(|name| **name == *user.name);
     is_in(&trust.users) && (is_in(&trust.built_in_users) || !is_built_in(user))
+}
+
+/// Whether a server with these imported users has any login for other machines.
+pub fn admit_anybody(config: &ServerConfig, imported: Option<&Topology>) -> bool {
+    admit_others(config) || imported.is_some_and(|it| admit_any(config, it.users()))
 }
 
 /// Whether any of these users could log in from another machine.

@@ -14,7 +14,8 @@ const QUEUE_TYPE: &str = "x-queue-type";
 
 /// RabbitMQ exports some of its own objects, and skips them when it imports them.
 fn is_reserved(name: &str) -> Option<Plan> {
-    is_reserved_name(name).then(|| Plan::lost("the name belongs to the broker"))
+    is_reserved_name(name)
+        .then(|| Plan::default().noting(["the name belongs to the broker".to_owned()]))
 }
 
 fn yes() -> bool {
@@ -27,10 +28,10 @@ fn existing(fields: &[(&str, bool)]) -> Plan {
     let names: Vec<_> = different.map(|(name, _)| *name).collect();
     match names.is_empty() {
         true => Plan::default(),
-        false => Plan::lost(format!(
+        false => Plan::default().noting([format!(
             "it exists and stays as it is, with other values of {}",
             names.join(", ")
-        )),
+        )]),
     }
 }
 
@@ -128,7 +129,7 @@ pub(super) fn queue(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
         )),
         _ => None,
     };
-    Ok(Plan::change(scope.namespace(), change).losing(lost))
+    Ok(Plan::change(scope.namespace(), change).noting(lost))
 }
 
 #[derive(Deserialize)]

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use api::ignored::{quoted_key, unknown_keys};
 use api::rabbitmq::PolicyRule;
+use broker::topology::Topology;
+use declarations::predeclared::is_reserved_name;
 use serde_json::{Map, Value};
 
 use super::plan::CATEGORIES;
@@ -54,6 +56,40 @@ pub(super) fn of_object(category: &str, known: &str, object: &Value) -> Vec<Stri
         _ => {}
     }
     reasons
+}
+
+/// Whether RabbitMQ reads a key of the object that is unknown here.
+pub(super) fn has_key_of_rabbitmq(category: &str, object: &Value) -> bool {
+    let has_old_tag = object["tags"].is_null() && !object["administrator"].is_null();
+    category == "users" && (has_old_tag || object["permissions"].is_object())
+}
+
+/// Whether an object names a virtual host, user, queue or exchange that does not exist. RabbitMQ cannot create it
+/// either, but has exchanges of its own.
+pub(super) fn is_dangling(category: &str, object: &Value, topology: &Topology) -> bool {
+    let text = |key: &str| object[key].as_str();
+    let Some(vhost) = text("vhost") else {
+        return false;
+    };
+    let Some(namespace) = topology.namespace(vhost) else {
+        return true;
+    };
+    let scope = topology.scope(namespace.id);
+    let lacks_exchange = |name: &str| !is_reserved_name(name) && scope.address(name).is_none();
+    match category {
+        "permissions" | "topic_permissions" => {
+            text("user").is_some_and(|name| topology.user(name).is_none())
+        }
+        "bindings" => {
+            let lacks_destination = |name: &str| match text("destination_type") {
+                Some("queue") => scope.queue(name).is_none(),
+                _ => lacks_exchange(name),
+            };
+            text("source").is_some_and(lacks_exchange)
+                || text("destination").is_some_and(lacks_destination)
+        }
+        _ => false,
+    }
 }
 
 /// For an import into `vhost`.

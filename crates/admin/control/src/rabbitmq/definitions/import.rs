@@ -1,6 +1,6 @@
 //! Imports a document, and reports what could not be kept as it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
@@ -37,6 +37,8 @@ pub struct ImportReport {
     pub kept: BTreeMap<&'static str, usize>,
     /// Why objects are not as defined.
     pub notes: Vec<DefinitionNote>,
+    /// The positions in `notes` of what applications cannot tell from RabbitMQ's import.
+    pub unnoticed: HashSet<usize>,
 }
 
 impl<'a> Definitions<'a> {
@@ -134,6 +136,7 @@ impl<'a> Definitions<'a> {
         let mut report = ImportReport::default();
         if let Some(reason) = ignored::of_document(self.categories) {
             let difference = (DefinitionOutcome::Approximated, reason);
+            report.unnoticed.insert(report.notes.len());
             report.add("definitions", &Value::Null, Some(difference));
         }
         for (table, loss) in rocketmq::UNUSED_TABLES {
@@ -181,9 +184,15 @@ impl<'a> Definitions<'a> {
                     object,
                     plan: category
                         .plan(&context, object)
-                        .map(|plan| plan.losing(earlier.add(category.name, object, self.vhost))),
+                        .map(|plan| plan.noting(earlier.add(category.name, object, self.vhost))),
                 });
-                self.apply(category.name, planned.collect(), target, &mut report)?;
+                self.apply(
+                    category.name,
+                    planned.collect(),
+                    &topology,
+                    target,
+                    &mut report,
+                )?;
             }
         }
         if let Some(vhost) = self.vhost {
@@ -222,27 +231,46 @@ impl<'a> Definitions<'a> {
         &self,
         category: &'static str,
         planned: Vec<PlannedObject<'_>>,
+        topology: &Topology,
         target: &mut T,
         report: &mut ImportReport,
     ) -> Result<(), T::Error> {
         let (mut changes, mut changed) = (Vec::new(), Vec::new());
         for PlannedObject { object, plan } in planned {
             match plan {
-                Ok(Plan { change, lost }) => {
-                    changed.push((object, change.is_some(), lost));
+                Ok(mut plan) => {
+                    let change = plan.change.take();
+                    changed.push((object, change.is_some(), plan));
                     changes.extend(change);
                 }
                 Err(reason) => {
+                    if ignored::is_dangling(category, object, topology) {
+                        report.unnoticed.insert(report.notes.len());
+                    }
                     report.add(category, object, Some((DefinitionOutcome::Refused, reason)));
                 }
             }
         }
         let mut results = target.apply(changes)?.into_iter();
-        for (object, has_change, lost) in changed {
+        for (
+            object,
+            has_change,
+            Plan {
+                lost, is_noticed, ..
+            },
+        ) in changed
+        {
             let refusal = match has_change {
                 true => results.next().and_then(Result::err),
                 false => None,
             };
+            let is_unnoticed = match refusal {
+                Some(_) => ignored::is_dangling(category, object, topology),
+                None => !lost.is_empty() && !is_noticed,
+            };
+            if is_unnoticed {
+                report.unnoticed.insert(report.notes.len());
+            }
             let refused = refusal.map(|refusal| (DefinitionOutcome::Refused, refusal.text(&WORDS)));
             let lost =
                 (!lost.is_empty()).then(|| (DefinitionOutcome::Approximated, lost.join("; ")));

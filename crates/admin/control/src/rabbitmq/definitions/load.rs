@@ -20,7 +20,7 @@ use server::setup::apply_changes::ApplyChanges;
 use server::setup::vhosts;
 use sha2::{Digest, Sha256};
 
-use super::import::Definitions;
+use super::import::{Definitions, ImportReport};
 use super::preview;
 use super::rocketmq::{RocketmqPlace, TABLES, divide_export};
 
@@ -153,15 +153,16 @@ pub fn read(
     }))
 }
 
-/// What the first start of a server would lose of a file. Fails if that start would.
-pub fn losses(path: &Path, config: &ServerConfig) -> Result<Vec<DefinitionNote>, String> {
+/// What the first start of a server would report about a file, and the objects that it would create. Fails if that
+/// start would.
+pub fn on_trial(path: &Path, config: &ServerConfig) -> Result<(ImportReport, Topology), String> {
     let (document, _) = read_document(path, config, &mut Vec::new())?;
     let mut topology = Node::new(engine::node_config()).topology().clone();
     let vhosts = vhosts::changes(&topology, config).into_iter();
     let vhosts = vhosts.map(|change| (NamespaceId::DEFAULT, change));
     let Ok(_) = ApplyChanges::apply(&mut topology, vhosts.collect());
     let Ok(report) = as_configured(&document, config)?.import(&mut topology);
-    lost_restriction(&report.notes, &topology).map_or(Ok(report.notes), Err)
+    lost_restriction(&report.notes, &topology).map_or(Ok((report, topology)), Err)
 }
 
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.

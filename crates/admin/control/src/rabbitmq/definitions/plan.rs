@@ -82,7 +82,8 @@ impl DefinedCategory {
                 .and_then(|vhost| ignored::other_vhost(object, vhost)),
         );
         match (self.plan)(context, object) {
-            Ok(plan) => Ok(plan.losing(ignored)),
+            Ok(plan) if ignored::has_key_of_rabbitmq(self.name, object) => Ok(plan.losing(ignored)),
+            Ok(plan) => Ok(plan.noting(ignored)),
             Err(reason) => Err([vec![reason], ignored].concat().join("; ")),
         }
     }
@@ -113,24 +114,31 @@ pub(super) struct Plan {
     pub change: Option<(NamespaceId, TopologyChange)>,
     /// The parts of the definition that have no effect.
     pub lost: Vec<String>,
+    /// An application could tell one of these parts from what RabbitMQ does with it.
+    pub is_noticed: bool,
 }
 
 impl Plan {
     pub fn change(namespace: NamespaceId, change: TopologyChange) -> Plan {
         Plan {
             change: Some((namespace, change)),
-            lost: Vec::new(),
+            ..Plan::default()
         }
     }
 
     pub fn lost(reason: impl Into<String>) -> Plan {
-        Plan {
-            change: None,
-            lost: vec![reason.into()],
-        }
+        Plan::default().losing([reason.into()])
     }
 
     pub fn losing(mut self, reasons: impl IntoIterator<Item = String>) -> Plan {
+        let earlier = self.lost.len();
+        self.lost.extend(reasons);
+        self.is_noticed |= self.lost.len() > earlier;
+        self
+    }
+
+    /// Like [`Plan::losing`], for parts that RabbitMQ ignores, too, or that only tune its storage.
+    pub fn noting(mut self, reasons: impl IntoIterator<Item = String>) -> Plan {
         self.lost.extend(reasons);
         self
     }
@@ -164,11 +172,16 @@ pub(super) fn read<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
 }
 
 fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
-    let definition: UserDefinition = read(object)?;
+    let mut definition: UserDefinition = read(object)?;
     let known = context
         .topology
         .user(&definition.name)
         .map(|known| &**known);
+    // A damaged file must not take a password away that somebody has chosen.
+    let has_password =
+        known.is_some_and(|known| !known.password_hash.is_empty() && !users::is_default(known));
+    let useless = (!has_password && definition.take_useless_hash())
+        .then(|| "no password matches the hash, because its length is wrong".to_owned());
     let spec = definition.to_spec(known, context.password_rule)?;
     if context.has_only_default_users && users::has_default_password(&spec) {
         return Ok(Plan::default());
@@ -183,7 +196,10 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         _ => None,
     };
     let plan = Plan::change(NamespaceId::DEFAULT, TopologyChange::SetUser(spec));
-    Ok(plan.losing(lost.map(str::to_owned)).losing(misspelt))
+    Ok(plan
+        .losing(lost.map(str::to_owned))
+        .noting(useless)
+        .noting(misspelt))
 }
 
 #[derive(Deserialize)]
@@ -255,7 +271,7 @@ fn vhost(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         lost.push("no effect of tracing: it must be true or false".to_owned());
     }
     let change = TopologyChange::SetNamespace(spec);
-    Ok(Plan::change(NamespaceId::DEFAULT, change).losing(lost))
+    Ok(Plan::change(NamespaceId::DEFAULT, change).noting(lost))
 }
 
 #[derive(Deserialize)]
@@ -357,7 +373,7 @@ fn plan_policy(
     });
     let change = TopologyChange::SetPolicy(spec?);
     let plan = Plan::change(scope.namespace(), change);
-    Ok(plan.losing(policy_keys::warnings(&policy.definition)))
+    Ok(plan.noting(policy_keys::warnings(&policy.definition)))
 }
 
 #[derive(Deserialize)]

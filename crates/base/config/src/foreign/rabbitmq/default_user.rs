@@ -89,6 +89,10 @@ pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> Co
     if clear_text(name).and(clear_text(password)).is_err() {
         return none("the user is left out, because a value is encrypted");
     }
+    let named = ["default_user", "default_pass"].map(|key| lines.get(key));
+    if named.iter().flatten().any(|line| line.outcome.is_some()) {
+        return none("the user is left out, because a value is not known");
+    }
     let is_in_variable = lines
         .get("default_user")
         .is_some_and(|line| line.place == DEFAULT_USER);
@@ -109,8 +113,10 @@ pub(super) fn translate(lines: &BTreeMap<&str, &ConfLine>, is_image: bool) -> Co
     let is_released = value("loopback_users") == Some("none")
         || value("loopback_users.guest").is_some_and(|it| is_on(it) != Ok(true));
     let restricted = |remedy: &str| {
+        let start = if is_guest { "as in RabbitMQ, " } else { "" };
         KeyOutcome::Changed(format!(
-            "user {name:.REPEATED_BYTES_MAX$} has the default password, and logs in from this machine only; {remedy}"
+            "{start}user {name:.REPEATED_BYTES_MAX$} has the default password, and logs in from this machine only; \
+             {remedy}"
         ))
     };
     let outcome = match is_guest {

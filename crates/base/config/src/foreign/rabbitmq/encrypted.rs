@@ -1,7 +1,7 @@
 //! The values that `rabbitmqctl encode` has encrypted, and `config_entry_decoder`, which has their passphrase.
 //!
 //! ```text
-//! Base64( salt, 16 bytes | IV | CBC( the term in Erlang's external format ) ), with the key from PBKDF2
+//! Base64( salt, 16 bytes | IV | cipher( the term in Erlang's external format ) ), with the key from PBKDF2
 //! ```
 //!
 //! Invariant: no error quotes a value or the passphrase.
@@ -13,6 +13,8 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use blowfish::Blowfish;
+use blowfish::cipher::{Block, BlockEncrypt, KeyInit};
 use pbkdf2::pbkdf2_hmac;
 
 use super::erlang::external_term;
@@ -86,6 +88,9 @@ impl EntryDecoder {
     }
 
     fn decrypt(&self, text: &str, line: usize) -> Result<ConfigTerm, String> {
+        // These reasons also hold on a machine that has the passphrase.
+        self.cipher.as_deref().map(cipher_of).transpose()?;
+        self.hash.as_deref().map(derivation_of).transpose()?;
         let passphrase = self.passphrase.as_ref().map_err(String::clone)?;
         let data = BASE64.decode(text.split_whitespace().collect::<String>());
         let data = data.map_err(|_| "its encrypted value is not Base64")?;
@@ -177,12 +182,29 @@ fn cipher_of(name: &str) -> Result<(usize, usize, Decrypt), String> {
         "aes_192_cbc" => (24, 16, in_cbc_mode::<aes::Aes192>),
         "aes_256_cbc" | "aes_cbc256" => (32, 16, in_cbc_mode::<aes::Aes256>),
         "des_ede3_cbc" | "des3_cbc" | "des_ede3" => (24, 8, in_cbc_mode::<des::TdesEde3>),
+        "blowfish_cbc" => (16, 8, in_cbc_mode::<Blowfish>),
+        "blowfish_cfb64" => (16, 8, blowfish_in_cfb_mode),
         _ => {
             return Err(
-                "Troika decrypts only AES and 3DES in CBC mode; encode the value again with aes_256_cbc".into(),
+                "Troika decrypts only Blowfish, AES and 3DES in CBC mode, and blowfish_cfb64; encode the value again \
+                 with aes_256_cbc"
+                    .into(),
             );
         }
     })
+}
+
+/// RabbitMQ pads the text in this mode, too. The last byte is the length of the padding.
+fn blowfish_in_cfb_mode(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+    let cipher: Blowfish = Blowfish::new_from_slice(key).ok()?;
+    let mut clear = Vec::new();
+    for (block, previous) in data.chunks(8).zip([iv].into_iter().chain(data.chunks(8))) {
+        let mut stream = Block::<Blowfish>::from(<[u8; 8]>::try_from(previous).ok()?);
+        cipher.encrypt_block(&mut stream);
+        clear.extend(block.iter().zip(stream).map(|(byte, mask)| byte ^ mask));
+    }
+    clear.truncate(clear.len().checked_sub(usize::from(*clear.last()?))?);
+    Some(clear)
 }
 
 fn derivation_of(hash: &str) -> Result<DeriveKey, String> {

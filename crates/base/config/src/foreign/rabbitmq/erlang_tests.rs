@@ -239,6 +239,25 @@ fn encrypted_values_are_decrypted() {
             "{decoder}"
         );
     }
+    // From RabbitMQ 4.2.5.
+    for (encrypted, mode) in [
+        (
+            "UimwVKYUyDEtctwnJIYZxQv6aXRec6zfkxWIamU1+W68nynq1Q==",
+            "cfb64",
+        ),
+        (
+            "Hi65TJNmaqVGdvdH7H+cMs3nWPKapbzJnZrJ5d4G1aDat4u1m0PMlA==",
+            "cbc",
+        ),
+    ] {
+        let decoder =
+            format!("{{passphrase, \"open\"}}, {{cipher, blowfish_{mode}}}, {{iterations, 10}}");
+        assert_eq!(
+            password(with_password(encrypted, &decoder)),
+            expected,
+            "{mode}"
+        );
+    }
     let conf = format!("default_pass = encrypted:{}", SESAME[0]);
     let decoder = "[{rabbit, [{config_entry_decoder, [{passphrase, <<\"open\">>}]}]}].";
     let files = [("rabbitmq.conf", &*conf), ("advanced.config", decoder)];
@@ -262,7 +281,7 @@ fn a_password_that_stays_encrypted_stops_the_start_with_the_cause() {
         ),
         ("{cipher, aes_256_cbc}", "has no passphrase"),
         (
-            "{passphrase, \"open\"}, {cipher, blowfish_cfb64}",
+            "{passphrase, \"open\"}, {cipher, rc4}",
             "encode the value again",
         ),
         (
@@ -292,4 +311,25 @@ fn a_plugin_that_is_not_built_in_is_taken_or_named() {
     let expected =
         "rabbitmq_lvc_exchange: Troika loads no plugins, and lacks this one's functions\n";
     assert_eq!(losses(&translation), expected);
+}
+
+#[test]
+fn a_listed_plugin_counts_like_its_keys() {
+    let with = |conf, plugins| translate(&[("rabbitmq.conf", conf), ("enabled_plugins", plugins)]);
+    let local = "listeners.tcp.1 = 127.0.0.1:5672";
+    assert_eq!(losses(&with(local, "[rabbitmq_shovel].")), "");
+    assert!(losses(&with(local, "[rabbitmq_management].")).contains("the ports of the plugins"));
+    for (plugins, port) in [("[].", None), ("[rabbitmq_stomp].", Some(61613))] {
+        let listeners = imported(&with("auth_mechanisms.1 = EXTERNAL", plugins)).listeners;
+        assert_eq!(listeners.port(crate::ListenerName::Stomp), port);
+    }
+}
+
+#[test]
+fn a_file_with_the_old_ending_may_have_the_new_syntax() {
+    let translation = translate(&[(
+        "rabbitmq.config",
+        "# Mounted as rabbitmq.conf\nheartbeat = 7",
+    )]);
+    assert_eq!(imported(&translation).amqp.heartbeat, 7);
 }

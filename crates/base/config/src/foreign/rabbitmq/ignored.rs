@@ -4,6 +4,7 @@
 //! outcome have no prefix below which such a key could be, unless its protocol is not served.
 
 use crate::foreign::KeyOutcome;
+use crate::foreign::reasons::IN_DATA_DIR;
 use crate::keys::is_within;
 
 /// Each reason with its keys, separated by blanks. A key stands for those below it, too; `*` at its end
@@ -92,7 +93,7 @@ const FULFILLED: &ReasonedKeys = &[
 /// The server is as safe without them.
 const OMITTED: &ReasonedKeys = &[
     (
-        "all messages are in Troika's data_dir, which must be on storage that lasts",
+        IN_DATA_DIR,
         "raft.data_dir stream.data_dir ra.data_dir osiris.data_dir mnesia.dir",
     ),
     (

@@ -8,6 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::sources::{ConfLine, LineSyntax, parse_conf};
+use crate::foreign::KeyOutcome;
+use crate::foreign::reasons::NO_MATCH;
 use crate::foreign::regular_file::read_regular;
 use crate::{ConfigError, text_file};
 
@@ -55,6 +57,10 @@ impl Includes {
                     files
                         .iter()
                         .try_for_each(|file| self.include(file, &place))?;
+                }
+                LineSyntax::ValueInFile if !path.with_file_name(&line.value).exists() => {
+                    line.outcome = Some(KeyOutcome::Refused(format!("{}: {NO_MATCH}", line.value)));
+                    self.lines.push(line);
                 }
                 LineSyntax::ValueInFile => {
                     let text = self.read(&path.with_file_name(&line.value), &line.place)?;
@@ -162,6 +168,8 @@ pub(super) fn reason_for_none(pattern: &str) -> &'static str {
         "as in RabbitMQ, a wildcard works only in the last part of the path"
     } else if pattern.contains(['[', '{']) {
         "no file has this name, and only * and ? are wildcards"
+    } else if pattern.starts_with('/') {
+        NO_MATCH
     } else {
         "no file matches it"
     }
@@ -250,7 +258,7 @@ mod tests {
             (
                 "default_pass = $(<b)",
                 "",
-                "rabbitmq.conf:1: cannot include b: ",
+                "rabbitmq.conf:1: default_pass is refused: b: no file",
             ),
             (
                 &"include a\n".repeat(257),

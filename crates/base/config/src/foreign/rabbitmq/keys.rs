@@ -25,6 +25,7 @@ use super::default_user::{self, ConfUser, GUEST, REPLACING_KEYS};
 use super::encrypted::DECODER;
 use super::sources::{ConfLine, LineSyntax};
 use super::{ConfSurroundings, ignored};
+use crate::foreign::reasons::TEMPLATE;
 use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
 use crate::keys::{mismatch, plain_value};
 use crate::{TlsCipher, TlsVersion};
@@ -147,6 +148,13 @@ fn successors(lines: &[ConfLine]) -> Vec<Option<&ConfLine>> {
     found
 }
 
+fn refusal(line: &ConfLine, mut why: String) -> KeyOutcome {
+    if ["${", "{{", "<%"].iter().any(|it| line.value.contains(it)) {
+        why = format!("{why}; {TEMPLATE}");
+    }
+    KeyOutcome::Refused(why)
+}
+
 fn without_effect(reason: &str) -> KeyResult {
     Ok(KeyOutcome::WithoutEffect(reason.to_owned()))
 }
@@ -214,7 +222,7 @@ impl<'a> ConfTranslator<'a> {
             return outcome;
         }
         let taken = match line.syntax {
-            LineSyntax::Conf => return self.take(line).unwrap_or_else(KeyOutcome::Refused),
+            LineSyntax::Conf => return self.take(line).unwrap_or_else(|why| refusal(line, why)),
             LineSyntax::Include { files: 0 } => {
                 return KeyOutcome::WithoutEffect(
                     super::includes::reason_for_none(&line.value).into(),

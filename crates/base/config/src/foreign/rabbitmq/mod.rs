@@ -65,6 +65,8 @@ pub(crate) struct ConfSurroundings {
     pub is_image: bool,
     /// It was started as `rabbitmq-server`, so RabbitMQ's variables are meant for it.
     pub is_node: bool,
+    /// No server starts. The files may be a copy from another machine.
+    pub is_trial: bool,
     /// It has a port for other nodes.
     pub has_links: bool,
     /// `cluster.nodes` is set.
@@ -73,6 +75,10 @@ pub(crate) struct ConfSurroundings {
     pub has_mqtt_plugin: bool,
     /// The same for the stream protocol.
     pub has_stream_plugin: bool,
+    /// RabbitMQ would run a plugin for STOMP.
+    pub has_stomp_plugin: bool,
+    /// RabbitMQ would run the management plugin.
+    pub has_management_plugin: bool,
 }
 
 /// Variables override files, as in RabbitMQ.
@@ -85,11 +91,13 @@ pub(crate) fn translate(
     let around = ConfSurroundings {
         has_mqtt_plugin: plugins.has("mqtt"),
         has_stream_plugin: plugins.has("stream"),
+        has_stomp_plugin: plugins.has("stomp"),
+        has_management_plugin: plugins.has("management"),
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);
     let mut lines = match path {
-        Some(path) => sources::read(path, &mut variables)?,
+        Some(path) => sources::read(path, &mut variables, around)?,
         None if around.is_node => sources::read_named(&mut variables)?,
         None => Vec::new(),
     };

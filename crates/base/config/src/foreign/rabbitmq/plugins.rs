@@ -17,7 +17,7 @@ const NEEDLESS: &str = "amqp1_0 amqp_client auth_backend_cache auth_backend_http
     peer_discovery_aws peer_discovery_common peer_discovery_consul peer_discovery_etcd peer_discovery_k8s prometheus \
     queue_federation random_exchange recent_history_exchange shovel shovel_management shovel_prometheus stomp stream \
     stream_common stream_management top tracing trust_store web_dispatch web_mqtt web_mqtt_examples web_stomp \
-    web_stomp_examples";
+    web_stomp_examples stomp_examples management_themes";
 /// Old lists also name the libraries that plugins need.
 const LIBRARIES: &str =
     "accept amqp10_client amqp10_common cowboy cowlib mochiweb oauth2_client sockjs webmachine";

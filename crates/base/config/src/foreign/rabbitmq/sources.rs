@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::variables::RabbitmqVariables;
-use super::{erlang, includes};
+use super::{ConfSurroundings, erlang, includes};
 use crate::foreign::KeyOutcome;
+use crate::foreign::reasons::NO_VARIABLE;
 use crate::{ConfigError, text_file};
 
 const LONG_QUOTE: &str = "'''";
@@ -68,9 +69,10 @@ pub(crate) fn is_conf(path: &Path, text: &str) -> bool {
 pub(super) fn read(
     path: &Path,
     variables: &mut RabbitmqVariables,
+    around: ConfSurroundings,
 ) -> Result<Vec<ConfLine>, ConfigError> {
     let lines = match path.is_dir() {
-        true => read_folder(path, variables)?,
+        true => read_folder(path, variables, around)?,
         false => read_files(with_neighbours(path))?,
     };
     Ok(with_listener(lines, variables))
@@ -112,6 +114,7 @@ fn with_neighbours(file: &Path) -> Vec<PathBuf> {
 fn read_folder(
     path: &Path,
     variables: &mut RabbitmqVariables,
+    around: ConfSurroundings,
 ) -> Result<Vec<ConfLine>, ConfigError> {
     let mut lines = Vec::new();
     // RabbitMQ's image has loaded this file by itself.
@@ -121,8 +124,27 @@ fn read_folder(
         lines.push(ConfLine::new(&name, "management.load_definitions", &name));
     }
     read_env_file(Some(path), variables)?;
-    lines.extend(read_files(files(Some(path), variables))?);
+    if around.is_trial {
+        lines.extend(variables.look_for_files_in(path));
+    }
+    let files = files(Some(path), variables);
+    lines.extend(hidden_by_old_format(&files));
+    lines.extend(read_files(files)?);
     Ok(lines)
+}
+
+/// RabbitMQ ignores its main file if one of the same name is in Erlang's syntax. Earlier releases have read both.
+fn hidden_by_old_format(files: &[PathBuf]) -> Option<ConfLine> {
+    let (main, others) = files.split_first()?;
+    let old = main.with_extension("config");
+    let name = main.file_name()?.to_string_lossy();
+    others.contains(&old).then(|| ConfLine {
+        outcome: Some(KeyOutcome::Changed(format!(
+            "Troika reads this file, which RabbitMQ ignores beside {}; remove one of them",
+            old.display()
+        ))),
+        ..ConfLine::new(main.display(), &name, "")
+    })
 }
 
 fn read_env_file(
@@ -204,7 +226,9 @@ pub(super) fn parse(
     variable: fn(&str) -> Option<String>,
 ) -> Result<Vec<ConfLine>, ConfigError> {
     if erlang::is_erlang(path) {
-        return erlang::parse(path, text);
+        // Teams keep a `rabbitmq.conf` under the old name, and mount it under the new one.
+        let of_conf = |error| parse_conf(path, text, variable).map_err(|_| error);
+        return erlang::parse(path, text).or_else(of_conf);
     }
     parse_conf(path, text, variable)
 }
@@ -259,8 +283,12 @@ pub(super) fn parse_conf(
             });
             continue;
         }
-        let value = interpolate(&value, variable).map_err(wrong)?;
-        lines.push(ConfLine::new(place, key.trim_end(), &value));
+        let mut line = ConfLine::new(place, key.trim_end(), &value);
+        match interpolate(&value, variable) {
+            Ok(value) => line.value = value,
+            Err(why) => line.outcome = Some(KeyOutcome::Refused(why)),
+        }
+        lines.push(line);
     }
     Ok(lines)
 }
@@ -293,7 +321,7 @@ fn interpolate(mut rest: &str, variable: fn(&str) -> Option<String>) -> Result<S
         && let Some((name, after)) = after.split_once(')')
     {
         value += before;
-        let missing = || format!("the environment variable {name} is not set");
+        let missing = || format!("{NO_VARIABLE}{name} is not set");
         value += &variable(name).ok_or_else(missing)?;
         rest = after;
     }

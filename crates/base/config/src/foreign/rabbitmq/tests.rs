@@ -103,6 +103,12 @@ fn each_key_is_taken_without_effect_or_refused() {
             "frame_max = 0",
             "taken with a change: amqp.frame_max is 16777216",
         ),
+        ("frame_max = 1MB", "taken as amqp.frame_max"),
+        ("mqtt.prefetch = 0", "taken as mqtt.prefetch"),
+        (
+            "vm_memory_high_watermark.relative = 100",
+            "taken as limits.memory_percent",
+        ),
         ("frame_max = 100", "refused: it must be at least 4096"),
         (
             "anonymous_login_user = none\nauth_mechanisms.1 = ANONYMOUS",
@@ -168,6 +174,12 @@ fn each_key_is_taken_without_effect_or_refused() {
         twice.keys[0].outcome,
         KeyOutcome::WithoutEffect("rabbitmq.conf:2 sets it again".into())
     );
+}
+
+#[test]
+fn a_user_with_an_unknown_password_is_not_printed() {
+    let translation = translate("default_user = app\ndefault_pass = $(NOT_SET_HERE)");
+    assert!(translation.check().is_err() && translation.users.is_empty());
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! RabbitMQ's variables, from the environment and from `rabbitmq-env.conf`. Each one is read, or reported.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::sources::ConfLine;
 use super::{env_file, erlang};
 use crate::discovery::ARGUMENT_COOKIE;
+use crate::foreign::reasons::{IN_DATA_DIR, NOT_BESIDE};
 use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
 
 pub(crate) const VARIABLE_PREFIX: &str = "RABBITMQ_";
@@ -33,6 +34,12 @@ const IDENTITY: [(&str, &str); 6] = [
     ("RABBITMQ_DIST_PORT", "cluster.advertise"),
     ("RABBITMQ_ERLANG_COOKIE", "the cluster's secret"),
     ("RABBITMQ_ERL_COOKIE", "the cluster's secret"),
+];
+/// They name files with settings, or a folder of them.
+const SETTINGS_FILES: [&str; 3] = [
+    "RABBITMQ_CONFIG_FILE",
+    "RABBITMQ_CONFIG_FILES",
+    "RABBITMQ_ADVANCED_CONFIG_FILE",
 ];
 const ENVIRONMENT: &str = "environment";
 
@@ -102,6 +109,33 @@ impl RabbitmqVariables {
 
     pub fn take(&mut self, name: &str) -> Option<String> {
         self.0.remove(name).map(|(value, _)| value)
+    }
+
+    /// Where a variable names a file that this machine lacks, takes the one with that name in `folder`. Returns a line
+    /// for each file that is in neither place.
+    pub fn look_for_files_in(&mut self, folder: &Path) -> Vec<ConfLine> {
+        let exists = |path: &PathBuf| {
+            let has_ending = |ending: &&str| path.with_extension(ending).exists();
+            path.exists()
+                || (path.extension().is_none() && ["conf", "config"].iter().any(has_ending))
+        };
+        let mut absent = Vec::new();
+        for name in SETTINGS_FILES {
+            let Some((value, place)) = self.0.remove(name) else {
+                continue;
+            };
+            let named = PathBuf::from(value.strip_suffix("*.conf").unwrap_or(&value));
+            let beside = named.file_name().map(|name| folder.join(name));
+            if let Some(found) = [named].into_iter().chain(beside).find(exists) {
+                self.0
+                    .insert(name.into(), (found.to_string_lossy().into(), place));
+            } else {
+                let mut line = ConfLine::new(place, name, "");
+                line.outcome = Some(KeyOutcome::Refused(format!("{value} {NOT_BESIDE}")));
+                absent.push(line);
+            }
+        }
+        absent
     }
 
     fn take_line(&mut self, name: &str, key: &str) -> Option<ConfLine> {
@@ -219,10 +253,7 @@ impl RabbitmqVariables {
             let outcome = match replacement.map(advice) {
                 Some(advice) if is_image => KeyOutcome::Refused(advice),
                 Some(advice) => KeyOutcome::WithoutEffect(advice),
-                None if DATA_FOLDERS.contains(&&*name) => KeyOutcome::Omitted(
-                    "all messages are in Troika's data_dir, which must be on storage that lasts"
-                        .into(),
-                ),
+                None if DATA_FOLDERS.contains(&&*name) => KeyOutcome::Omitted(IN_DATA_DIR.into()),
                 None => KeyOutcome::WithoutEffect("Troika does not read this variable here".into()),
             };
             TranslatedKey {

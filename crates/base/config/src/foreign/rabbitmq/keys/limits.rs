@@ -11,11 +11,18 @@ const ALIASES: [(&str, &str); 2] = [
     ("max_channels_per_connection", "channel_max"),
 ];
 /// Keys of `[amqp]` that RabbitMQ lacks.
-const OWN_KEYS: [&str; 4] = [
+const OWN_KEYS: [&str; 5] = [
     "amqp.version",
+    "amqp.sasl_optional",
     "amqp.activemq_anonymous",
     "amqp.bare_names_like_rabbitmq",
     "amqp.anonymous_login_password",
+];
+/// Deprecated features whose denial changes nothing for clients.
+const UNSEEN_FEATURES: [&str; 3] = [
+    "management_metrics_collection",
+    "classic_queue_mirroring",
+    "ram_node_type",
 ];
 const TOTAL_MEMORY: &str = "total_memory_available_override_value";
 /// RabbitMQ's default, and ours.
@@ -45,8 +52,9 @@ impl ConfTranslator<'_> {
                 true => as_it_is("all types are available"),
                 false => Err("Troika cannot turn a type off; remove the key, and deny the right to configure".into()),
             },
-            ["deprecated_features", "permit", _] => match is_on(value)? {
+            ["deprecated_features", "permit", name] => match is_on(value)? {
                 true => as_it_is("Troika denies no feature that it has"),
+                false if UNSEEN_FEATURES.contains(name) => as_it_is("no client uses this feature"),
                 false => omitted("Troika denies no feature that it has, such as queues that are not durable"),
             },
             ["prevent_startup_if_node_was_reset"] => match is_on(value)? {
@@ -105,7 +113,9 @@ impl ConfTranslator<'_> {
             return self.copy(ours, line);
         };
         let (min, max) = (min as i64, max as i64);
-        match (&*line.value, line.value.parse::<u64>()) {
+        let size = bytes(&line.value).ok().filter(|_| name == "frame_max");
+        let number = size.map_or(line.value.parse(), |size| Ok(size as u64));
+        match (&*line.value, number) {
             ("undefined" | "false", _) if name == "consumer_timeout" => self.set(ours, max, line),
             ("infinity" | "undefined", _) => without_effect("Troika's default stays"),
             (_, Err(_)) => self.copy(ours, line),
@@ -140,7 +150,8 @@ fn bytes(value: &str) -> Result<i64, String> {
 
 fn percent(value: &str) -> Result<i64, String> {
     match value.parse::<f64>() {
-        Ok(part) if (0.01..=1.0).contains(&part) => Ok((part * 100.0).round() as i64),
+        // Erlang's files can have more than 1, which never raises an alarm.
+        Ok(part) if part >= 0.01 => Ok((part.min(1.0) * 100.0).round() as i64),
         _ => Err("it must be a number from 0.01 to 1".into()),
     }
 }

@@ -81,7 +81,8 @@ impl<'a> ConfTranslator<'a> {
             self.bound.insert(ours);
             if !self.around.is_image && self.has_plugin_port_without_address() {
                 return Ok(KeyOutcome::Changed(format!(
-                    "the ports of the plugins have this address, too, unless they name one; see {BIND_OF}"
+                    "the ports of the plugins have this address, too, unless they name one or run in the container \
+                     image; see {BIND_OF}"
                 )));
             }
         }
@@ -103,17 +104,30 @@ impl<'a> ConfTranslator<'a> {
                 .next()
                 .is_some_and(|it| it.parse::<u16>().is_ok())
         };
-        [
+        let around = self.around;
+        let names_management = [
+            "management.tcp.ip",
+            "management.listener.ip",
+            "management.ssl.ip",
+        ]
+        .iter()
+        .any(|key| self.has_keys(key));
+        let lists = [
+            (around.has_stomp_plugin, "stomp.listeners."),
+            (around.has_mqtt_plugin, "mqtt.listeners."),
+            (around.has_stream_plugin, "stream.listeners."),
+        ];
+        let http = [
             "management.tcp",
             "management.listener",
             "management.ssl",
             "prometheus.tcp",
-        ]
-        .into_iter()
-        .any(lacks_ip)
-            || ["stomp.listeners.", "mqtt.listeners.", "stream.listeners."]
-                .into_iter()
-                .any(has_bare_port)
+        ];
+        http.into_iter().any(lacks_ip)
+            || (around.has_management_plugin && !names_management)
+            || lists.into_iter().any(|(is_enabled, list)| {
+                has_bare_port(list) || (is_enabled && !self.has_keys(list))
+            })
     }
 
     /// Must be called after all lines.
@@ -219,14 +233,16 @@ impl<'a> ConfTranslator<'a> {
         {
             return Ok(taken);
         }
-        let of_stomp = OF_STOMP.into_iter().filter(|_| !self.has_stomp_keys());
+        let has_stomp = self.has_stomp_keys() || self.around.has_stomp_plugin;
+        let of_stomp = OF_STOMP.into_iter().filter(|_| !has_stomp);
         let of_mqtt = OF_MQTT.into_iter().filter(|_| !self.has_mqtt());
         let closed = Vec::from_iter(OF_ACTIVEMQ.into_iter().chain(of_stomp).chain(of_mqtt));
         for key in &closed {
             self.set(key, false, line)?;
         }
         Ok(KeyOutcome::Changed(format!(
-            "clients need a certificate, so the ports that take passwords stay closed unless you set them: {}",
+            "as in RabbitMQ, clients need a certificate, so the ports that take passwords stay closed unless you set \
+             them: {}",
             closed.join(", ")
         )))
     }

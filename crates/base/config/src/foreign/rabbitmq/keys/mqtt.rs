@@ -75,8 +75,8 @@ impl<'a> ConfTranslator<'a> {
         }
         if let Some((_, ours)) = NUMBERS.into_iter().find(|(theirs, _)| *theirs == key) {
             return match number(value)? {
-                // No limit.
-                0 if ours == "mqtt.prefetch" => self.set_in_range(ours, i64::MAX, line),
+                // No limit but the number of packet identifiers.
+                0 if ours == "mqtt.prefetch" => self.set(ours, i64::from(u16::MAX), line),
                 number => self.set_in_range(ours, number, line),
             };
         }

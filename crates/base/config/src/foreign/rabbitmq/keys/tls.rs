@@ -8,6 +8,7 @@ use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, clear_text, ignored, is_on, number,
     omitted,
 };
+use crate::foreign::reasons::NO_ERLANG_RELEASE;
 use crate::{TlsCipher, TlsVersion};
 
 /// The keys with the options of one port.
@@ -133,7 +134,8 @@ impl<'a> ConfTranslator<'a> {
         }
         self.set_option(scope, "tls.require_client_certificate", true, line)?;
         Ok(KeyOutcome::Changed(format!(
-            "clients need a certificate, as with RabbitMQ 4; {prefix}fail_if_no_peer_cert = false admits others, too"
+            "clients need a certificate, as since Erlang 26, but {NO_ERLANG_RELEASE}; \
+             {prefix}fail_if_no_peer_cert = false admits others, too"
         )))
     }
 
@@ -180,7 +182,7 @@ impl<'a> ConfTranslator<'a> {
 
     fn take_version(&mut self, scope: TlsScope, line: &ConfLine) -> KeyResult {
         match &*line.value {
-            "tlsv1.1" | "tlsv1" | "sslv3" => omitted("Troika has only TLS 1.2 and 1.3"),
+            "tlsv1.1" | "tlsv1" | "sslv3" => omitted("a client needs TLS 1.2 or 1.3"),
             value if version(value).is_none() => Err("it must be tlsv1.2 or tlsv1.3".into()),
             _ => {
                 let versions = Vec::from_iter(self.versions(scope).iter().map(ToString::to_string));
