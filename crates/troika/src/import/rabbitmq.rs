@@ -24,8 +24,8 @@ const NO_REMOTE_USER: &str = "the files let nobody log in from another machine, 
     start like that; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or TROIKA_TRUST for guest";
 const LOCAL_GUEST: &str = "guest logs in from this machine only, as with RabbitMQ's packages; to admit it from others, \
     as RabbitMQ's image does, set TROIKA_TRUST";
-const COOKIE: &str = "the nodes of the cluster need the same RABBITMQ_ERLANG_COOKIE or .erlang.cookie, and a short one \
-    needs TROIKA_TRUST";
+const COOKIE: &str = "a new cluster waits for all its nodes; they need the same RABBITMQ_ERLANG_COOKIE or \
+    .erlang.cookie, and a short one needs TROIKA_TRUST";
 const LOCAL_ADMIN: &str = "the user admin has the password admin, and so logs in from this machine only; change the \
     password, or set loopback_users.admin = false";
 

@@ -200,3 +200,18 @@ fn the_verdict_says_who_cannot_log_in_from_other_machines() {
     ];
     check_path(".", &both, [0, 4], &["which RabbitMQ ignores"]);
 }
+
+#[test]
+fn rabbitmqs_variables_count_for_the_verdict_and_are_not_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("rabbitmq.conf"), "default_user = app").unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+    command.current_dir(&dir).args(["import", "--strict", "."]);
+    assert_eq!(command.output().unwrap().status.code(), Some(4));
+    let output = command
+        .env("RABBITMQ_DEFAULT_PASS", "sesame")
+        .output()
+        .unwrap();
+    assert!(output.stderr.ends_with(b"Verdict: it works as it is.\n"));
+    assert!(!String::from_utf8(output.stdout).unwrap().contains("sesame"));
+}

@@ -6,6 +6,7 @@ use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, clear_text, ignored, is_on, nothing,
     number, omitted,
 };
+use crate::foreign::reasons::UNNOTICED;
 use crate::logins::ldap::{
     CONNECTIONS_MAX, LdapQuery, LdapServer, LdapTemplate, SearchFilter, TagQueries,
 };
@@ -66,7 +67,9 @@ impl<'a> ConfTranslator<'a> {
             }
             ("idle_timeout", "") => self.set("logins.ldap.idle_ms", number(value)?, line),
             ("log", "") if value == "false" => as_it_is("the log has only why a login fails"),
-            ("log", "") => omitted("`troika user check` shows the steps of a login"),
+            ("log", "") => omitted(&format!(
+                "{UNNOTICED}`troika user check` shows the steps of a login"
+            )),
             ("anon_auth", "") => as_it_is("only dn_lookup_bind and other_bind can be anonymous"),
             ("user_dn_pattern", "") => self.set_parsed::<LdapTemplate>(USER_DN, value, line),
             ("user_bind_pattern", "") if value == "none" || self.searches_before_bind() => {
