@@ -95,7 +95,7 @@ class ConfiguredBroker:
             return "login refused" if "ERROR" in str(error) else repr(error)
         peer.write("SEND", {"destination": f"/queue/{queue}", "receipt": "sent"}, "text")
         answer = peer.answers.get(timeout=ANSWER_S)
-        peer.connection.transport.disconnect_socket()
+        peer.drop()
         if answer.cmd == "RECEIPT":
             return "allowed"
         return "refused" if "not authorized" in answer.headers["message"] else answer.headers["message"]

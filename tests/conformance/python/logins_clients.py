@@ -45,7 +45,7 @@ def stomp(node, login, name):
         return "login refused" if "ERROR" in str(error) else repr(error)
     peer.write("SEND", {"destination": f"/queue/{name}", "receipt": "sent"}, "text")
     answer = peer.answers.get(timeout=ANSWER_S)
-    peer.connection.transport.disconnect_socket()
+    peer.drop()
     if answer.cmd == "RECEIPT":
         return "allowed"
     return "refused" if "not authorized" in answer.headers["message"] else answer.headers["message"]

@@ -116,7 +116,7 @@ def stomp_peer(host):
         yield peer
         peer.close()
     finally:
-        peer.connection.transport.disconnect_socket()
+        peer.drop()
 
 
 def stomp_publish(flow, host):

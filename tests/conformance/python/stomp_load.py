@@ -54,7 +54,7 @@ def repeat(s, name, role, work, hosts=None):
             finally:
                 if peer:
                     with contextlib.suppress(Exception):
-                        peer.connection.transport.disconnect_socket()
+                        peer.drop()
 
 
 def publish(s, peer, destination, is_transacted, numbers, record):

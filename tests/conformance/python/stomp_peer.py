@@ -84,4 +84,9 @@ class Peer(stomp.ConnectionListener):
 
     def close(self):
         self.request("DISCONNECT", {})
+        self.drop()
+
+    def drop(self):
+        """Waits for the reading thread. It could otherwise read from the next socket that gets the same descriptor."""
         self.connection.transport.disconnect_socket()
+        self.connection.transport.io_thread.join(ANSWER_S)

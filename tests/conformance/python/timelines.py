@@ -76,7 +76,7 @@ def from_mqtt_over_a_dead_letter_to_stomp(s):
         frame = peer.receive()
         if acknowledges:
             peer.request("ACK", peer.naming(frame))
-        peer.connection.transport.disconnect_socket()
+        peer.drop()
     timeline = tells(s, trace, "published (MQTT), routed tl-readings, stored tl-readings, "
                      "delivered tl-readings (AMQP), rejected tl-readings (AMQP), dead_lettered tl-readings, "
                      "routed dead, stored dead, delivered dead (STOMP), connection_lost dead (STOMP), "
