@@ -8,7 +8,7 @@ use toml::Value;
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::mqtt_options::ALWAYS_STEALS;
 use super::options::ConnectorOptions;
-use super::ssl_context::ConnectorTls;
+use super::ssl_context::{CERTIFICATE, ConnectorTls};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
 use crate::foreign::KeyOutcome::Taken;
@@ -184,7 +184,10 @@ impl XmlTranslator<'_> {
     /// AMQP's plain listener cannot be closed. Without a connector, it must not admit clients that the file keeps out.
     fn restrict_amqp(&mut self, broker: &XmlElement, served: &[ConnectorOptions<'_>]) {
         for (key, usual, second) in [(AMQP, AMQP_PORT, AMQP10S), (AMQPS, AMQPS_PORT, AMQP10)] {
-            if self.settings.get(second).and_then(|it| it.as_integer()) == Some(usual.into()) {
+            let is_open = key == AMQP || self.settings.get(CERTIFICATE).is_some();
+            if is_open
+                && self.settings.get(second).and_then(|it| it.as_integer()) == Some(usual.into())
+            {
                 self.set(key, 0, broker);
             }
         }

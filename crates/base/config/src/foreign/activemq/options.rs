@@ -11,6 +11,7 @@ use super::translator::XmlTranslator;
 use crate::AmqpConfig;
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken};
 use crate::foreign::java_tls::JavaTlsOffer;
+use crate::foreign::reasons::AS_IN_ACTIVEMQ;
 use crate::keys::bounds;
 use crate::openwire::FRAME_SIZE_MAX;
 
@@ -236,6 +237,9 @@ impl XmlTranslator<'_> {
                     let unknown = "Troika does not know this option".into();
                     match has_tls && may_restrict {
                         true => Refused(unknown),
+                        false if name.starts_with("jms.") => Omitted(format!(
+                            "{AS_IN_ACTIVEMQ}it counts only in the URL of a client"
+                        )),
                         false => Omitted(unknown),
                     }
                 }),

@@ -299,3 +299,21 @@ fn the_log_bean_of_old_releases_chooses_their_priority_of_network_consumers() {
         assert_eq!(connectors[0].decrease_network_consumer_priority, expected);
     }
 }
+
+#[test]
+fn a_connector_may_have_the_default_port_of_another_listener() {
+    for (uri, amqp) in [
+        ("tcp://h:5672", 0),
+        ("stomp://h:5672", 0),
+        ("ws://h:8161", 5672),
+        ("amqp://h:5671", 5672),
+    ] {
+        assert_eq!(
+            config(&with_connectors(&["tcp://h:61616", uri], ""), &[])
+                .listeners
+                .amqp,
+            amqp,
+            "{uri}"
+        );
+    }
+}
