@@ -143,28 +143,29 @@ fn the_users_of_the_file_cannot_get_around_its_rights_over_amqp() {
 }
 
 #[test]
-fn a_start_deletes_only_what_was_stored_with_that_setting() {
+fn a_start_deletes_only_in_data_that_has_always_had_that_setting() {
     const ON: &str = "[openwire]\ndelete_queues_at_start = true\ndelete_jobs_at_start = true";
-    let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path();
-    // The settings of a start, and whether it finds the messages that each run sends.
-    for (settings, is_kept) in [(ON, false), (ON, false), ("", true), (ON, true), (ON, true)] {
-        fs::write(dir.join("troika.toml"), settings).unwrap();
-        let (_server, at) = start_at(dir, "openwire");
-        let lists = ["list queues", "scheduled list"].map(|words| troika(dir, words));
-        assert_eq!(
-            [lists[0].contains("orders"), lists[1].contains("later")],
-            [is_kept; 2],
-            "{lists:?}"
-        );
-        send_scheduled(at.port(), "orders", &[], 1, 1);
-        send_scheduled(
-            at.port(),
-            "later",
-            &[("AMQ_SCHEDULED_DELAY", "3600000")],
-            1,
-            1,
-        );
+    // The settings of a start, whether it finds messages, and whether it sends some.
+    #[rustfmt::skip]
+    let histories = [
+        &[(ON, false, true), (ON, false, true), ("", true, true), (ON, true, true), (ON, true, false)][..],
+        &[("", false, false), (ON, false, true), (ON, true, false)],
+    ];
+    for history in histories {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        for &(settings, is_kept, sends) in history {
+            fs::write(dir.join("troika.toml"), settings).unwrap();
+            let (_server, at) = start_at(dir, "openwire");
+            let lists = ["list queues", "scheduled list"].map(|words| troika(dir, words));
+            let found = [lists[0].contains("orders"), lists[1].contains("later")];
+            assert_eq!(found, [is_kept; 2], "{lists:?}");
+            if sends {
+                send_scheduled(at.port(), "orders", &[], 1, 1);
+                let delay = [("AMQ_SCHEDULED_DELAY", "3600000")];
+                send_scheduled(at.port(), "later", &delay, 1, 1);
+            }
+        }
     }
 }
 

@@ -91,11 +91,12 @@ impl Reactor {
         let prepare = move || {
             if has_earlier_data {
                 earlier_data::mark(&handle)?;
-            } else if config.rabbitmq.is_in_its_place {
-                earlier_data::mark_if_new(&handle)?;
             }
             if is_start {
                 deletion_at_start::run(&handle, &config, has_messages)?;
+            }
+            if config.rabbitmq.is_in_its_place && !has_earlier_data {
+                earlier_data::mark_if_new(&handle)?;
             }
             match file {
                 Some(file) => {

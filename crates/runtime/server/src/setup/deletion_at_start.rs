@@ -1,8 +1,9 @@
 //! `openwire.delete_queues_at_start` and `openwire.delete_jobs_at_start`: a single node starts as empty as an ActiveMQ
 //! without a store.
 //!
-//! Invariant: no message is deleted that was stored while its setting was off. A start with the setting and without any
-//! message logs a mark, and a start without the setting removes it. Only a start that finds the mark deletes.
+//! Invariant: only data that has had the setting at every start loses messages. Release 0.5.0 kept them with the same
+//! `activemq.xml`. A first start with the setting logs a mark, and a start without it removes the mark for good. Only a
+//! start that finds the mark deletes.
 //!
 //! Caveat: queues that were declared, such as those of AMQP 0-9-1, keep their messages. So do RocketMQ's topics.
 
@@ -18,6 +19,7 @@ use crate::error::ServerError;
 use crate::mailbox::ControlHandle;
 use crate::mailbox::session::ControlSession;
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::earlier_data;
 use crate::setup::lead_setup::LeadChanges;
 use crate::setup::node_config::in_default;
 
@@ -68,6 +70,7 @@ pub(crate) fn run(
     let vhost = &*config.listeners.openwire_vhost;
     // In the backup of a cluster, a mark is older than the messages.
     let is_own = topology.shared_settings().is_none();
+    let is_new = !has_messages && earlier_data::is_new(&topology);
     let mut changes = Vec::new();
     for (key, is_on, name, delete) in settings(config) {
         let mark = topology.parameter(name);
@@ -75,7 +78,7 @@ pub(crate) fn run(
             if let Some(namespace) = topology.namespace(vhost) {
                 delete(handle, namespace.id)?;
             }
-        } else if is_on && !has_messages {
+        } else if is_on && is_new {
             changes.push(TopologyChange::SetParameter {
                 name: name.into(),
                 value: vhost.into(),
@@ -84,8 +87,8 @@ pub(crate) fn run(
             changes.extend(mark.map(|_| TopologyChange::DeleteParameter { name: name.into() }));
             if is_on {
                 tracing::warn!(
-                    "{key} deletes nothing yet, because there are messages from before that setting; it takes \
-                     effect after a start that finds no message"
+                    "{key} deletes nothing, because this data directory has been used without that setting; it \
+                     takes effect in a new one"
                 );
             }
         }

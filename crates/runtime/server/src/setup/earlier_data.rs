@@ -45,17 +45,21 @@ pub(crate) fn mark(handle: &ControlHandle) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Must be called before a lead logs anything else. Fails only if the lead ends.
-pub(crate) fn mark_if_new(handle: &ControlHandle) -> Result<(), ServerError> {
-    let mut lead = LeadChanges(handle);
-    let topology = lead.take_topology()?;
-    let is_new = topology.user_count() == 0
+/// Whether no lead has applied a configuration yet.
+pub(crate) fn is_new(topology: &Topology) -> bool {
+    topology.user_count() == 0
         && topology.queue_count() == 0
         && topology.shared_settings().is_none()
         && [FIRST_NODE, MARK, RABBITMQ_MARK]
             .iter()
-            .all(|name| topology.parameter(name).is_none());
-    if !is_new {
+            .all(|name| topology.parameter(name).is_none())
+}
+
+/// Must be called before a lead logs anything else. Fails only if the lead ends.
+pub(crate) fn mark_if_new(handle: &ControlHandle) -> Result<(), ServerError> {
+    let mut lead = LeadChanges(handle);
+    let topology = lead.take_topology()?;
+    if !is_new(&topology) {
         return Ok(());
     }
     let (name, value) = (RABBITMQ_MARK.into(), "true".into());
