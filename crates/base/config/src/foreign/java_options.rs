@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub(super) const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 /// A script gives only the properties about access and encryption: its others need the shell.
-const SCRIPT_PREFIXES: [&str; 8] = [
+const SCRIPT_PREFIXES: [&str; 9] = [
+    JMX_PORT,
     "tls.",
     "jdk.tls.",
     "javax.net.ssl.",

@@ -41,6 +41,8 @@ macro_rules! listeners {
                 /// address and certificate.
                 #[serde(with = "list")]
                 web_origins: Vec<String>, kind(Kind::ORIGINS);
+                /// `access.activemq_anonymous` also admits the web pages of all sites.
+                anonymous_pages: bool;
                 /// Only these web pages may open a WebSocket.
                 #[serde(with = "list")]
                 allowed_origins: Vec<String>, kind(Kind::ORIGINS), unset("all");

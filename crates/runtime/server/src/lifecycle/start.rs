@@ -285,6 +285,7 @@ impl Server {
         });
         access.password_rule = PasswordRule::of(&config.access);
         access.uninvited_protocols = config.uninvited_protocols();
+        access.invites_foreign_pages = config.listeners.anonymous_pages;
         access.grpc_needs_credentials = config.grpc_needs_credentials();
         let mut entropy = Entropy::new()?;
         let draw = move || entropy.draw();

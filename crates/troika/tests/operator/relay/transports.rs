@@ -266,6 +266,26 @@ fn a_stream_client_is_sent_to_the_node_that_it_has_reached() {
 }
 
 #[test]
+fn the_websocket_connector_of_a_broker_without_logins_admits_every_page() {
+    let plugin = "<plugins><simpleAuthenticationPlugin><users>\
+        <authenticationUser username='ann' password='sesame' groups='all'/>\
+        </users></simpleAuthenticationPlugin></plugins>";
+    for (plugins, is_admitted) in [("", true), (plugin, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let xml = format!(
+            "<broker>{plugins}<transportConnectors><transportConnector uri='ws://127.0.0.1:0'/>\
+             </transportConnectors></broker>"
+        );
+        std::fs::write(dir.path().join("activemq.xml"), xml).unwrap();
+        let settings = "activemq.file = 'activemq.xml'\nlisteners.proxy_protocol = 'stomp_ws'";
+        std::fs::write(dir.path().join("troika.toml"), settings).unwrap();
+        let (_server, at) = start_at(dir.path(), "stomp_ws");
+        let origin = "Origin: https://other.example\r\n";
+        assert_eq!(log_in(&mut dial(at), PROXY, origin), is_admitted);
+    }
+}
+
+#[test]
 fn a_foreign_page_is_no_anonymous_client_of_activemq() {
     let dir = tempfile::tempdir().unwrap();
     let settings =

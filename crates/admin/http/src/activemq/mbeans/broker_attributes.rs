@@ -129,10 +129,12 @@ fn connectors(server: &MbeanServer<'_>) -> Value {
     json!(urls)
 }
 
-/// Which alarms block producers, or else which members of the cluster are absent.
+/// Which alarms block producers, or else whether `storeUsage` is near its limit, or else which members of the cluster are absent.
 pub(super) fn health(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
     let reason = match server.overview()?.alarms {
-        Alarms::NONE => return health_of_members(server),
+        Alarms::NONE => {
+            return health_of_store(server).map_or_else(|| health_of_members(server), Ok);
+        }
         Alarms {
             memory: true,
             disk: true,
@@ -143,6 +145,19 @@ pub(super) fn health(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
     Ok(format!(
         "Getting Worried {{ producers are blocked because {reason} nearly full }}"
     ))
+}
+
+fn health_of_store(server: &MbeanServer<'_>) -> Option<String> {
+    /// ActiveMQ warns above this percentage.
+    const GOOD_MAX: u64 = 90;
+    let UsedBytes { used, limit } = server.broker.store?;
+    let share = percent((used, limit));
+    (share > GOOD_MAX).then(|| {
+        format!(
+            "Getting Worried {{org.apache.activemq.StoreLimit: WARNING Message Store size is within \
+             {share}% of its limit }}"
+        )
+    })
 }
 
 fn health_of_members(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {

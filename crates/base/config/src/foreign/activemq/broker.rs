@@ -4,7 +4,9 @@ use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Count, Flag};
 use super::translator::{XmlTranslator, parts};
 use crate::activemq::fits_broker_name;
-use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
+use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
+use crate::foreign::java_options::JMX_PORT;
+use crate::foreign::reasons::NO_VARIABLE;
 
 const BROKER_NAME: &str = "activemq.broker_name";
 const OWN_STORE: &str = "Troika keeps all data in data_dir";
@@ -41,6 +43,18 @@ impl XmlTranslator<'_> {
         self.read_security(broker, &plugins);
         self.read_plugins(&plugins);
         self.read_user_id(broker);
+    }
+
+    /// Notes what Java's options and the start scripts say in vain.
+    pub(super) fn note_start_options(&mut self) {
+        if let Some(port) = self.placeholders.of_system.get(JMX_PORT) {
+            let outcome = Omitted(NO_JMX_PORT.into());
+            self.settings.note(&port.place, JMX_PORT, outcome);
+        }
+        if let Some(place) = &self.placeholders.unknown_data {
+            let outcome = Omitted(format!("{NO_VARIABLE}in its value is not set"));
+            self.settings.note(place, "ACTIVEMQ_DATA", outcome);
+        }
     }
 
     fn opens_jmx_port(&self, broker: &XmlElement, holder: &XmlElement) -> bool {

@@ -350,6 +350,10 @@ impl XmlTranslator<'_> {
 
     fn read_connector_attributes(&mut self, connector: &XmlElement, key: &str) {
         connector.ignore_attributes("name", "listeners have the names of their keys");
+        if key.starts_with("listeners.stomp_ws") {
+            // ActiveMQ does not look at a request's `Origin`.
+            self.set("listeners.anonymous_pages", true, connector);
+        }
         if [MQTT, MQTTS].contains(&key) {
             // ActiveMQ has no virtual hosts.
             self.set("mqtt.ignore_colons_in_username", true, connector);

@@ -90,6 +90,18 @@ impl XmlTranslator<'_> {
                 .get("admin")
                 .is_some_and(|(_, roles)| is_administrator(roles))
         {
+            let has_role = |roles| constraints.iter().any(|wanted| passes(roles, wanted));
+            let others = users.iter().filter(|(name, (_, roles))| {
+                !["admin", "guest"].contains(&name.as_str()) && has_role(roles)
+            });
+            let others = Vec::from_iter(others.map(|(name, _)| name));
+            if !others.is_empty() {
+                let why = format!(
+                    "it has only default passwords, so the default users take its place, and {others:?} \
+                     cannot log in; give them passwords of their own, or remove them"
+                );
+                self.settings.note(&console.place, REALM_FILE, Changed(why));
+            }
             return default_users("the default users, because it has only default passwords");
         }
         let of_broker = self.users_of_broker();

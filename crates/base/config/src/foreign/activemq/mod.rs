@@ -114,6 +114,7 @@ pub fn translate(
     translator.read_beans(&documents);
     translator.read_console(&documents, &of_jetty);
     translator.read_own_properties();
+    translator.note_start_options();
     translator.move_default_ports(&documents[0].place);
     let mut settings = translator.settings;
     if translator.placeholders.has_missed.get() {

@@ -24,6 +24,8 @@ pub(super) type SharedEncryptor = Rc<Result<JasyptEncryptor, String>>;
 pub(super) struct Placeholders<'a> {
     of_files: BTreeMap<String, (String, Option<SharedEncryptor>)>,
     pub of_system: BTreeMap<String, JavaProperty>,
+    /// The place where a script makes `ACTIVEMQ_DATA` from a variable that is not set.
+    pub unknown_data: Option<String>,
     /// For system properties and variables.
     first_encryptor: Option<SharedEncryptor>,
     scripts: [PathBuf; 2],
@@ -56,6 +58,10 @@ impl<'a> Placeholders<'a> {
         let mut of_system = system_properties(&scripts, &variables, surroundings.read, &variable);
         // As in ActiveMQ's script, an assignment there overrides the environment.
         let data = script_variable(&scripts, "ACTIVEMQ_DATA", surroundings.read, &variable);
+        let any_value = |name: &str| variable(name).or(Some(name.into()));
+        let written = script_variable(&scripts, "ACTIVEMQ_DATA", surroundings.read, &any_value);
+        let unknown_data = written.map(|it| it.place);
+        let unknown_data = unknown_data.filter(|at| data.as_ref().is_none_or(|it| it.place != *at));
         let data = data.or_else(|| {
             let place = "ACTIVEMQ_DATA_DIR";
             let value = variable(place).filter(|it| !it.is_empty());
@@ -75,6 +81,7 @@ impl<'a> Placeholders<'a> {
         Placeholders {
             of_files: BTreeMap::new(),
             of_system,
+            unknown_data,
             first_encryptor: None,
             scripts,
             surroundings,

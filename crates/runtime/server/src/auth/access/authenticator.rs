@@ -78,7 +78,8 @@ impl Authenticator<'_> {
             && is_of_activemq(peer)
             && !self.rules.uninvited_protocols.contains(&peer.protocol.name())
             // A web page that is not in `listeners.web_origins` has no address.
-            && !peer.remote.ip().is_unspecified()
+            && (!peer.remote.ip().is_unspecified()
+                || (self.is_foreign_page && self.rules.invites_foreign_pages))
             && (anonymous.has_default_users || matches!(credentials, Credentials::Missing));
         let is_trusted = self.admits_anonymous(peer) && !must_be_right(peer, credentials);
         (is_invited || is_trusted) && self.ignores(credentials)

@@ -105,6 +105,8 @@ pub struct AccessRules {
     pub password_rule: PasswordRule,
     /// The names of the protocols to which ActiveMQ's anonymous access does not extend.
     pub uninvited_protocols: Vec<&'static str>,
+    /// It extends to the web pages of other sites.
+    pub invites_foreign_pages: bool,
     /// See [`Access::grpc_needs_credentials`].
     pub grpc_needs_credentials: bool,
 }
@@ -132,6 +134,7 @@ impl AccessRules {
             foreign_pages: HashSet::new(),
             password_rule: PasswordRule::default(),
             uninvited_protocols: Vec::new(),
+            invites_foreign_pages: false,
             grpc_needs_credentials: false,
         }
     }

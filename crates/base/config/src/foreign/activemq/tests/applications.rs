@@ -317,3 +317,20 @@ fn a_connector_may_have_the_default_port_of_another_listener() {
         );
     }
 }
+
+#[test]
+fn what_a_start_script_says_in_vain_is_named() {
+    const JMX: &str = "com.sun.management.jmxremote.port";
+    for (script, expected) in [
+        ("ACTIVEMQ_DATA=/data/$FROM_SHELL", &[][..]),
+        ("ACTIVEMQ_DATA=/data/${UNSET}", &["ACTIVEMQ_DATA"]),
+        (&format!("#START=\"-D{JMX}=1099\""), &[]),
+        (&format!("START=\"$START -D{JMX}=1099\""), &[JMX]),
+    ] {
+        let keys = read(b"<broker/>", &[("/b/bin/env", script)]).unwrap().keys;
+        let lost = keys
+            .iter()
+            .filter(|it| matches!(it.outcome, KeyOutcome::Omitted(_)));
+        assert_eq!(Vec::from_iter(lost.map(|it| &*it.key)), expected);
+    }
+}

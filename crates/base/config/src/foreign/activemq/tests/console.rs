@@ -63,6 +63,18 @@ fn the_default_users_exist_only_while_the_realm_has_them() {
 }
 
 #[test]
+fn a_user_of_the_shipped_realm_that_does_not_exist_is_named() {
+    let jetty = format!("<beans>{REALM}</beans>");
+    for (further, expected) in [("", 0), ("user: user, user", 1), ("user: user, other", 0)] {
+        let realm = format!("admin: admin, admin\n{further}");
+        let found = super::read(XML.as_bytes(), &[("jetty.xml", &jetty), ("realm", &realm)]);
+        let keys = found.unwrap().keys.into_iter();
+        let named = keys.filter(|key| key.to_string().contains("[\"user\"] cannot log in"));
+        assert_eq!(named.count(), expected, "{further}");
+    }
+}
+
+#[test]
 fn beside_a_plugin_the_realm_has_users_of_its_own() {
     let (secured, jetty) = (
         XML.replace("<broker/>", &with_plugins(ANN)),

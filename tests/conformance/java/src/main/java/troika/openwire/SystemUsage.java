@@ -113,10 +113,12 @@ public final class SystemUsage {
     producer.send(session.createQueue("other"), session.createMessage(), DeliveryMode.NON_PERSISTENT, 4, 0);
     producer.send(session.createTemporaryQueue(), session.createMessage());
     if (!s.arg("jolokia", "yes").equals("no")) {
-      String found = jolokia("BrokerName,MemoryLimit,StoreLimit,StorePercentUsage");
+      String found = jolokia("/BrokerName,MemoryLimit,StoreLimit,StorePercentUsage");
       for (String part : new String[] {"Name\":\"shop\"", ":2097152", ":6291456", "Usage\":100"}) {
         s.check(found.contains(part), part + " in " + found);
       }
+      String health = jolokia(",service=Health/CurrentStatus");
+      s.check(health.contains("Getting Worried") && health.contains("StoreLimit"), health);
     }
     drain("stored", count);
     drain("other", 1);
@@ -131,8 +133,8 @@ public final class SystemUsage {
     s.ok("tempUsage limits non-persistent messages, and no others");
   }
 
-  private String jolokia(String attributes) throws IOException {
-    String path = "/api/jolokia/read/org.apache.activemq:type=Broker,brokerName=shop/" + attributes;
+  private String jolokia(String rest) throws IOException {
+    String path = "/api/jolokia/read/org.apache.activemq:type=Broker,brokerName=shop" + rest;
     URLConnection http = URI.create("http://" + s.host() + ":" + s.arg("activemq_api") + path).toURL().openConnection();
     String user = Base64.getEncoder().encodeToString("admin:admin".getBytes(StandardCharsets.UTF_8));
     http.setRequestProperty("Authorization", "Basic " + user);
