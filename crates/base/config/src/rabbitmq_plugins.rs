@@ -114,12 +114,23 @@ impl TranslatedSettings {
         source_among_brokers(path).is_some()
     }
 
-    /// Adds what a server would imply for STOMP and MQTT, if these settings are from a file or folder of RabbitMQ's.
+    /// Whether RabbitMQ's files list their plugins, and that for Prometheus is not among them.
+    pub fn lacks_metrics(path: &Path, variables: &[(String, String)]) -> bool {
+        let plugins = EnabledPlugins::of(Some(path), variables);
+        plugins.is_listed() && !plugins.has("prometheus")
+    }
+
+    /// Adds what a server would imply for STOMP, MQTT and its ports, if these settings are from a file or folder of RabbitMQ's.
     pub fn with_plugins_of(self, path: &Path) -> TranslatedSettings {
-        match source_among_brokers(path) {
-            Some(place) => self.with_rabbitmq_plugins(&Table::new(), &place),
-            None => self,
-        }
+        let Some(place) = source_among_brokers(path) else {
+            return self;
+        };
+        let mut all = self.with_rabbitmq_plugins(&Table::new(), &place);
+        let needs_tls = all.get("listeners.tls_required").and_then(Value::as_array);
+        let is_amqp_off = needs_tls.is_some_and(|names| names.contains(&"amqp".into()));
+        let fixed = (!is_amqp_off).then_some(ListenerName::Amqp);
+        all.move_default_ports(&place, fixed.as_slice());
+        all
     }
 
     /// Adds what RabbitMQ's plugins for STOMP and MQTT do without any key.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use broker::topology::Topology;
 use config::ServerConfig;
-use config::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
+use config::foreign::TranslatedSettings;
 use control::rabbitmq::definitions::load;
 use server::auth::remote_logins::{RemoteLogins, admit_anybody};
 use terminal::say::complain_plainly;
@@ -26,6 +26,8 @@ const LOCAL_GUEST: &str = "guest logs in from this machine only, as with RabbitM
     as RabbitMQ's image does, set TROIKA_TRUST";
 const COOKIE: &str = "a new cluster waits for all its nodes; they need the same RABBITMQ_ERLANG_COOKIE or \
     .erlang.cookie, and a short one needs TROIKA_TRUST";
+const OPEN_METRICS: &str = "port 15692 shows the names of queues without a login, although rabbitmq_prometheus is not \
+    enabled; set http.metrics_login, or keep other machines from that port";
 const LOCAL_ADMIN: &str = "the user admin has the password admin, and so logs in from this machine only; change the \
     password, or set loopback_users.admin = false";
 
@@ -52,10 +54,7 @@ pub(super) fn check(
     let mut imported = None;
     if let Some(named) = &config.definitions.file {
         // A `definitions.json` that no key names is its own place.
-        let is_unnamed = |key: &TranslatedKey| {
-            Path::new(&key.place) == named && matches!(key.outcome, KeyOutcome::Taken(_))
-        };
-        if translation.keys.iter().any(is_unnamed) {
+        if translation.place_of("definitions.file").map(Path::new) == Some(named) {
             verdict.add_unchecked(format!(
                 "whether RabbitMQ loads {}, which no setting names; Troika does, as RabbitMQ's image did until 3.8",
                 named.display()
@@ -68,6 +67,9 @@ pub(super) fn check(
     }
     if verdict.starts() && TranslatedSettings::is_of_rabbitmq(source) {
         check_logins(config, imported.as_ref(), verdict);
+        if TranslatedSettings::lacks_metrics(source, &variables(source)) {
+            verdict.add_condition(OPEN_METRICS);
+        }
     }
 }
 

@@ -215,3 +215,31 @@ fn rabbitmqs_variables_count_for_the_verdict_and_are_not_printed() {
     assert!(output.stderr.ends_with(b"Verdict: it works as it is.\n"));
     assert!(!String::from_utf8(output.stdout).unwrap().contains("sesame"));
 }
+
+#[test]
+fn definitions_that_a_key_names_by_their_own_path_are_checked() {
+    let conf = ("rabbitmq.conf", "load_definitions = ./definitions.json");
+    let files = [conf, ("definitions.json", "{}")];
+    check_path(".", &files, [0, 0], &["it works as it is."]);
+}
+
+#[test]
+fn a_port_that_rabbitmq_leaves_closed_is_free_for_another_listener() {
+    let conf = "management.tcp.port = 5672\n";
+    check(&[("rabbitmq.conf", conf)], [1, 1], &["the same port"]);
+    for conf in [
+        &format!("listeners.tcp = none\n{conf}"),
+        "listeners.tcp.default = 61616",
+    ] {
+        check(&[("rabbitmq.conf", conf)], [0, 0], &["it works as it is."]);
+    }
+}
+
+#[test]
+fn a_short_consumer_timeout_and_unasked_metrics_are_named() {
+    let short = ("rabbitmq.conf", "consumer_timeout = 5000");
+    check(&[short], [0, 4], &["only consumers of quorum queues"]);
+    let long = ("rabbitmq.conf", "consumer_timeout = 3600000");
+    let plugins = ("enabled_plugins", "[rabbitmq_management].");
+    check(&[long, plugins], [0, 0], &["port 15692 shows the names"]);
+}

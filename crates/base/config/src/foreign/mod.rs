@@ -11,6 +11,7 @@
 pub mod activemq;
 mod catalog;
 mod cbc_mode;
+mod default_ports;
 #[cfg(test)]
 mod growth_tests;
 mod java_options;
@@ -144,6 +145,12 @@ impl TranslatedSettings {
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {
         let found = self.settings.iter().find(|(known, ..)| *known == key);
         found.map(|(_, value, _)| value)
+    }
+
+    /// Where the files have set one of our keys.
+    pub fn place_of(&self, key: &str) -> Option<&str> {
+        let found = self.settings.iter().find(|(known, ..)| *known == key);
+        found.map(|(.., place)| place.as_str())
     }
 
     pub(crate) fn set(&mut self, key: &'static str, value: Value, place: &str) {

@@ -7,7 +7,6 @@
 //!   `interceptors`, `plugins`, `security`, `jaas`, `certificate_users`, `ldap_module`: what is in `<broker>`.
 //!   `names.txt`: the catalog of all that has no setting.
 //! - `jetty`, `console`, `console_users`, `jolokia`: the files of the web console.
-//! - `default_ports`: our listeners whose ports the files use.
 //!
 //! Invariants:
 //! - The code that reads an element or attribute marks it with its outcome. What stays unmarked has that of the
@@ -26,7 +25,6 @@ mod connectors;
 mod console;
 mod console_users;
 mod copies;
-mod default_ports;
 mod document;
 mod element;
 mod encryptors;
@@ -115,7 +113,9 @@ pub fn translate(
     translator.read_console(&documents, &of_jetty);
     translator.read_own_properties();
     translator.note_start_options();
-    translator.move_default_ports(&documents[0].place);
+    translator
+        .settings
+        .move_default_ports(&documents[0].place, &[]);
     let mut settings = translator.settings;
     if translator.placeholders.has_missed.get() {
         settings.keys.extend(translator.without_credentials);

@@ -65,6 +65,10 @@ impl EnabledPlugins {
         EnabledPlugins { place, names }
     }
 
+    pub fn is_listed(&self) -> bool {
+        !self.place.is_empty()
+    }
+
     /// Whether RabbitMQ runs a plugin. `name` lacks `rabbitmq_`.
     pub fn has(&self, name: &str) -> bool {
         // A plugin also starts those that it needs.

@@ -1,9 +1,13 @@
 //! Limits of clients, memory and disk, and the features that a file can turn off.
 
 use super::{
-    ConfLine, ConfTranslator, KeyResult, as_it_is, ignored, is_on, omitted, without_effect,
+    ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, ignored, is_on, omitted,
+    without_effect,
 };
 use crate::keys::{all_keys, bounds};
+
+/// RabbitMQ's default.
+const CONSUMER_TIMEOUT_MS: u64 = 1_800_000;
 
 /// The names of RabbitMQ 4.3 for keys of `[amqp]`.
 const ALIASES: [(&str, &str); 2] = [
@@ -121,6 +125,13 @@ impl ConfTranslator<'_> {
             (_, Err(_)) => self.copy(ours, line),
             (_, Ok(0)) if name == "frame_max" => self.set_at_most(ours, i64::MAX, max, line),
             (_, Ok(number)) if number < min as u64 => Err(format!("it must be at least {min}")),
+            // A longer time than the default only says that consumers must not time out.
+            (_, Ok(number @ ..CONSUMER_TIMEOUT_MS)) if name == "consumer_timeout" => {
+                self.set(ours, number as i64, line)?;
+                let how = "only consumers of quorum queues time out, as in RabbitMQ 4.3; earlier releases also \
+                           close the channel of a classic queue's consumer";
+                Ok(KeyOutcome::Changed(how.into()))
+            }
             (_, Ok(number)) => {
                 self.set_at_most(ours, number.try_into().unwrap_or(i64::MAX), max, line)
             }

@@ -2,7 +2,7 @@
 
 use toml::Value;
 
-use super::translator::XmlTranslator;
+use super::TranslatedSettings;
 use crate::keys::all_keys;
 use crate::{ListenerName, ListenersConfig};
 
@@ -18,24 +18,24 @@ fn numbers(value: &Value) -> Vec<i64> {
     }
 }
 
-impl XmlTranslator<'_> {
-    /// Must follow the connectors and the console.
-    pub(super) fn move_default_ports(&mut self, place: &str) {
-        let used = self.used_ports();
-        for (name, port) in ListenersConfig::default().open() {
+impl TranslatedSettings {
+    /// Must follow all settings of ports. The original has the listeners in `fixed`, too, so these do not move.
+    pub(crate) fn move_default_ports(&mut self, place: &str, fixed: &[ListenerName]) {
+        let (used, usual) = (self.used_ports(), ListenersConfig::default());
+        for (name, port) in usual.open().filter(|(name, _)| !fixed.contains(name)) {
             let is_taken = |(user, number): &(String, i64)| {
                 user != name.as_str() && *number == i64::from(port)
             };
             let key = all_keys().find(|key| key.strip_prefix("listeners.") == Some(name.as_str()));
             if let Some(key) =
-                key.filter(|key| used.iter().any(is_taken) && self.settings.get(key).is_none())
+                key.filter(|key| used.iter().any(is_taken) && self.get(key).is_none())
             {
                 let moved = if name.spec().may_be_off {
                     false.into()
                 } else {
                     0.into()
                 };
-                self.settings.set(key, moved, place);
+                self.set(key, moved, place);
             }
         }
     }
@@ -43,7 +43,7 @@ impl XmlTranslator<'_> {
     /// Each with the name of its listener.
     fn used_ports(&self) -> Vec<(String, i64)> {
         let mut lists = Vec::new();
-        for (key, value, _) in &self.settings.settings {
+        for (key, value, _) in &self.settings {
             match (key.strip_prefix("listeners."), value) {
                 (Some("further_of"), Value::Table(table)) => {
                     lists.extend(table.iter().map(|(name, it)| (&**name, it)))
