@@ -41,7 +41,7 @@ macro_rules! listeners {
                 /// address and certificate.
                 #[serde(with = "list")]
                 web_origins: Vec<String>, kind(Kind::ORIGINS);
-                /// `access.activemq_anonymous` also admits the web pages of all sites.
+                /// Under `access.activemq_anonymous`, the web pages of all sites need no credentials either.
                 anonymous_pages: bool;
                 /// Only these web pages may open a WebSocket.
                 #[serde(with = "list")]
