@@ -8,6 +8,7 @@
 use std::borrow::Cow;
 
 use amqp10::{Amqp10Encoder, Properties, Symbol, Timestamp, Value, descriptor};
+use broker::id::ShardId;
 use broker::streams::FILTER_VALUE;
 
 use super::amqp10_extras::Amqp10Extras;
@@ -38,8 +39,15 @@ pub(crate) fn write<'r>(
     };
     let is_mqtt = head.envelope.language == StoredLanguage::Mqtt.id();
     if let Some(name) = head.delivery.name.filter(|_| is_mqtt) {
-        // As for OpenWire clients.
-        portable.message_id = Some(format!("{FOREIGN_PRODUCER}:0:0:{}", name.as_u64()).into());
+        // A logged message has the id that OpenWire clients get. The names of the others begin anew with each start.
+        let is_volatile = name.shard() == ShardId::VOLATILE;
+        let time = if is_volatile {
+            head.envelope.received.0
+        } else {
+            0
+        };
+        let id = format!("{FOREIGN_PRODUCER}:0:{time}:{}", name.as_u64());
+        portable.message_id = Some(id.into());
         portable.timestamp.get_or_insert(head.envelope.received);
     }
     let filter_value = head.envelope.filter_value;

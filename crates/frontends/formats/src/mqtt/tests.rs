@@ -458,23 +458,22 @@ fn a_jms_link_of_amqp_1_0_gets_the_id_and_the_time_that_openwire_gets() {
 
     use crate::amqp10::delivery::{self, Amqp10Delivery};
 
-    let (sample, name) = (
-        RecordSample::published("a/b", &[]),
-        MessageRef::new(ShardId::LOG, Index(9), 0),
-    );
-    let link = Amqp10Delivery {
-        jms_source: Some((openwire::DestinationKind::Topic, "a.b")),
-        name: Some(name),
-        ..Amqp10Delivery::default()
+    let sample = RecordSample::published("a/b", &[]);
+    let delivered = |shard| {
+        let link = Amqp10Delivery {
+            jms_source: Some((openwire::DestinationKind::Topic, "a.b")),
+            name: Some(MessageRef::new(shard, Index(9), 0)),
+            ..Amqp10Delivery::default()
+        };
+        let mut bytes = Vec::new();
+        let rest = delivery::write(&sample.record(), &link, &mut bytes);
+        bytes.extend_from_slice(&rest);
+        let received = crate::amqp10::received::ReceivedAmqp10::parse(&bytes).unwrap();
+        RecordSample::new(
+            &received.envelope(TOPICS, "a.b", Millis(0)),
+            &received.native(),
+        )
     };
-    let mut bytes = Vec::new();
-    let rest = delivery::write(&sample.record(), &link, &mut bytes);
-    bytes.extend_from_slice(&rest);
-    let received = crate::amqp10::received::ReceivedAmqp10::parse(&bytes).unwrap();
-    let copy = RecordSample::new(
-        &received.envelope(TOPICS, "a.b", Millis(0)),
-        &received.native(),
-    );
     let id_and_time = |it: &RecordSample| {
         let portable = portable(&it.record());
         (
@@ -482,6 +481,10 @@ fn a_jms_link_of_amqp_1_0_gets_the_id_and_the_time_that_openwire_gets() {
             portable.timestamp,
         )
     };
-    assert_eq!(id_and_time(&copy), id_and_time(&sample.through_openwire()));
-    assert_eq!(id_and_time(&copy).1, Some(NOW));
+    let logged = id_and_time(&delivered(ShardId::LOG));
+    assert_eq!(logged, id_and_time(&sample.through_openwire()));
+    assert_eq!(logged.1, Some(NOW));
+    // The next start has a volatile message of the same name.
+    let (volatile, _) = id_and_time(&delivered(ShardId::VOLATILE));
+    assert!(volatile.contains(&format!(":{}:", NOW.0)), "{volatile}");
 }
