@@ -183,3 +183,15 @@ fn replication_stops_the_start() {
 fn key_store_corpus() {
     support::corpus::replay("key_store", key_store::run);
 }
+
+/// Jetty's host becomes such a port.
+#[test]
+fn a_further_port_whose_host_is_not_known_here_stops_no_start() {
+    let dir = tempfile::tempdir().unwrap();
+    // A label of 64 bytes fails without a request to a name server.
+    let host = "x".repeat(64);
+    let settings = format!("listeners.further_of.activemq_api = ['{host}.invalid:8161']");
+    fs::write(dir.path().join("troika.toml"), settings).unwrap();
+    let (server, _) = start(dir.path());
+    server.says("is skipped until the next start");
+}

@@ -202,7 +202,9 @@ pub(crate) fn taken(
 /// An address of the configuration that other machines can reach, if there is one.
 pub(crate) fn reachable(config: &ListenersConfig) -> Result<Option<IpAddr>, ServerError> {
     let mut hosts: Vec<ListenHost> = Vec::new();
-    let further = config.further_ports().flat_map(|(.., hosts)| hosts);
+    // A further port whose host is not known here is skipped.
+    let further = config.further_ports().map(|(.., hosts)| hosts);
+    let further = further.filter(|hosts| resolve(hosts).is_ok()).flatten();
     for host in config
         .open()
         .flat_map(|(name, _)| config.hosts(name))
