@@ -69,6 +69,7 @@ impl XmlTranslator<'_> {
         }
         let outcome = self.take_realm(&console);
         self.settings.note(&console.place, USERS_KEY, outcome);
+        self.take_open_jolokia(&console);
         self.take_host(&console);
         self.read_jolokia_access();
     }

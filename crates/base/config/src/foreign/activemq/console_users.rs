@@ -174,6 +174,21 @@ impl XmlTranslator<'_> {
         }
     }
 
+    /// For a console that needs a login only for some of its pages. Must follow the realm.
+    pub(super) fn take_open_jolokia(&mut self, console: &JettyConsole) {
+        if !console.has_open_jolokia || console.constraints.is_empty() {
+            return;
+        }
+        let outcome = match self.settings.get("access.default_users") {
+            None => self.admit_without_login(console),
+            Some(_) => {
+                Changed("it needs no login, but Troika's does on a server with users".into())
+            }
+        };
+        self.settings
+            .note(&console.place, "the API of the web console", outcome);
+    }
+
     fn admit_without_login(&mut self, console: &JettyConsole) -> KeyOutcome {
         if self.has_security_plugin {
             return Changed(format!(

@@ -36,6 +36,8 @@ pub(super) struct JettyConsole {
     pub constraints: Vec<BTreeSet<String>>,
     /// Those of the constraint whose path is closest to Jolokia's.
     pub jolokia_roles: Option<BTreeSet<String>>,
+    /// That constraint needs no login.
+    pub has_open_jolokia: bool,
 }
 
 impl JettyConsole {
@@ -207,6 +209,8 @@ impl XmlTranslator<'_> {
                     console.jolokia_roles = Some(roles.clone());
                 }
                 console.constraints.push(roles);
+            } else if class(bean).ends_with(".Constraint") {
+                console.has_open_jolokia |= of_jolokia == Some(bean.written("id"));
             } else if class(bean).ends_with("LoginService") {
                 let realm = match class(bean).rsplit('.').next() {
                     Some("HashLoginService") => {

@@ -347,10 +347,17 @@ fn a_console_without_a_login_needs_none_unless_the_broker_is_secured() {
         <bean class='x.Constraint'><property name='authenticate' value='false'/></bean></beans>";
     let secured = XML.replace("<broker/>", &with_plugins(ANN));
     let usual = format!("<beans>{REALM}</beans>");
+    let only_api = format!(
+        "<beans>{REALM}<bean id='open' class='x.Constraint'><property name='authenticate' value='false'/></bean>\
+         <bean class='x.ConstraintMapping'><property name='constraint' ref='open'/>\
+         <property name='pathSpec' value='/api/*'/></bean></beans>"
+    );
     for (xml, jetty, expected) in [
         (XML, jetty, true),
         (&secured, jetty, false),
         (XML, &usual, false),
+        (XML, &only_api, true),
+        (&secured, &only_api, false),
     ] {
         assert_eq!(
             config(xml, &[("jetty.xml", jetty)])
