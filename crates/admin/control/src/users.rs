@@ -10,12 +10,12 @@ use api::request::{
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::topology::{
-    PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, UserSpec,
-    compile_pattern,
+    NamespaceAccess, PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange,
+    UserOrigin, UserSpec, compile_pattern,
 };
 use config::password::PasswordHashing;
 use config::{PasswordRule, SecretKey, password};
-use gateway::access::stored_topic_pattern;
+use gateway::access::{ADMINISTRATOR, stored_topic_pattern};
 use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
@@ -158,8 +158,41 @@ fn set_user(
     change: &UserChange,
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
-    let change = TopologyChange::SetUser(with_change(spec, change, &rule)?);
-    apply_to_user(handle, change)
+    let was_administrator = is_administrator(&spec);
+    let mut spec = with_change(spec, change, &rule)?;
+    if was_administrator && !is_administrator(&spec) {
+        end_implied_permissions(handle, &mut spec)?;
+    }
+    apply_to_user(handle, TopologyChange::SetUser(spec))
+}
+
+fn is_administrator(user: &UserSpec) -> bool {
+    user.tags.iter().any(|tag| **tag == *ADMINISTRATOR)
+}
+
+/// An initial user enters each new virtual host, which an administrator could also permit itself. Without that tag, it
+/// keeps only those that exist. The configuration decides for its own users, and a built-in one is local.
+fn end_implied_permissions(
+    handle: &ControlHandle,
+    user: &mut UserSpec,
+) -> Result<(), ControlError> {
+    if user.needs_permissions || user.origin != UserOrigin::Runtime || is_built_in(user) {
+        return Ok(());
+    }
+    let topology = handle.ask(TakeTopology)?;
+    for id in topology.namespaces().map(|namespace| namespace.id) {
+        if let NamespaceAccess::Full = topology.scope(id).access(&user.name) {
+            let everything = PermissionSpec {
+                configure: ".*".into(),
+                write: ".*".into(),
+                read: ".*".into(),
+                ..PermissionSpec::new(Arc::clone(&user.name))
+            };
+            change_in(handle, id, TopologyChange::SetPermission(everything))?;
+        }
+    }
+    user.needs_permissions = true;
+    Ok(())
 }
 
 fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {

@@ -227,12 +227,11 @@ fn definitions_that_a_key_names_by_their_own_path_are_checked() {
 fn a_port_that_rabbitmq_leaves_closed_is_free_for_another_listener() {
     let conf = "management.tcp.port = 5672\n";
     check(&[("rabbitmq.conf", conf)], [1, 1], &["the same port"]);
-    for conf in [
-        &format!("listeners.tcp = none\n{conf}"),
-        "listeners.tcp.default = 61616",
-    ] {
-        check(&[("rabbitmq.conf", conf)], [0, 0], &["it works as it is."]);
-    }
+    let conf = "listeners.tcp.default = 61616";
+    check(&[("rabbitmq.conf", conf)], [0, 0], &["it works as it is."]);
+    let conf =
+        "listeners.tcp = none\nlisteners.ssl.default = 5672\nssl_options.certfile = absent.pem";
+    check(&[("rabbitmq.conf", conf)], [0, 4], &["it works as it is,"]);
 }
 
 #[test]

@@ -221,3 +221,26 @@ fn the_verdict_names_a_static_shovel_that_does_not_run() {
     assert!(!verdict.contains("fail_if_no_peer_cert"), "{said}");
     assert_eq!(output.status.code(), Some(4));
 }
+
+#[test]
+fn a_default_user_without_its_tag_enters_no_new_virtual_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(
+        dir.join("rabbitmq.conf"),
+        "default_user = app\ndefault_pass = sesame",
+    )
+    .unwrap();
+    fs::write(dir.join("troika.toml"), "rabbitmq.file = 'rabbitmq.conf'").unwrap();
+    let (mut server, _) = start(dir);
+    troika(dir, "rabbitmqctl add_vhost earlier");
+    troika(dir, "rabbitmqctl set_user_tags app");
+    troika(dir, "rabbitmqctl add_vhost later");
+    server.process.end();
+    let _server = start(dir);
+    let listed = troika(dir, "rabbitmqctl list_user_permissions app");
+    assert!(
+        listed.contains("earlier") && !listed.contains("later"),
+        "{listed}"
+    );
+}

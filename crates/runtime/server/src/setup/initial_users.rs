@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! - An unchanged entry undoes no command, and a removed one deletes no user.
+//! - New credentials bring no deleted user back, unless its entry was removed in between. Secrets are rotated by routine.
 //! - A password that everybody knows replaces no other. It is what remains when an operator removes the password from
 //!   the settings.
 //! - The record has only hashes.
@@ -244,7 +245,14 @@ impl InitialUsers<'_> {
             });
         }
         let Some(known) = known else {
-            if (has_new_password || has_new_secret) && !self.is_replaced(entry) {
+            let is_wanted = (has_new_password || has_new_secret) && !self.is_replaced(entry);
+            if is_wanted && applied.is_listed {
+                let name = &entry.name;
+                changes.warn(format!(
+                    "user {name} stays deleted, although its settings have new credentials; \
+                     `troika user add {name}` creates it"
+                ));
+            } else if is_wanted {
                 changes.create(entry, &values.password_hash, None);
             }
             return Ok(values);

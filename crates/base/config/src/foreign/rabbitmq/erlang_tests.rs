@@ -333,3 +333,32 @@ fn a_file_with_the_old_ending_may_have_the_new_syntax() {
     )]);
     assert_eq!(imported(&translation).amqp.heartbeat, 7);
 }
+
+#[test]
+fn a_static_shovel_needs_its_plugin() {
+    let end = |name| format!("{{{name}, [{{uris, [\"amqp://\"]}}, {{queue, <<\"{name}\">>}}]}}");
+    let (source, destination) = (end("source"), end("destination"));
+    let text =
+        format!("[{{rabbitmq_shovel, [{{shovels, [{{up, [{source}, {destination}]}}]}}]}}].");
+    for (plugins, count) in [
+        ("[rabbitmq_shovel_management].", 1),
+        ("[rabbitmq_mqtt].", 0),
+    ] {
+        let translation = translate(&[("advanced.config", &text), ("enabled_plugins", plugins)]);
+        assert_eq!(imported(&translation).rabbitmq.shovels.len(), count);
+        assert_eq!(losses(&translation), "");
+    }
+}
+
+#[test]
+fn the_anonymous_user_decides_about_clients_without_a_login() {
+    let config = |conf| imported(&translate(&[("rabbitmq.conf", conf)]));
+    let none = config("anonymous_login_user = none");
+    assert_eq!(none.access.anonymous_networks, Some(Vec::new()));
+    let named = config("anonymous_login_user = app\nanonymous_login_pass = sesame");
+    let login = ("app".to_owned(), Some("sesame".to_owned()));
+    assert_eq!(named.amqp.anonymous_login(), login);
+    let plain = config("anonymous_login_user = app\nauth_mechanisms.1 = PLAIN");
+    let counts = [none, named, plain].map(|it| it.amqp.auth_mechanisms.len());
+    assert_eq!(counts, [2, 3, 1]);
+}

@@ -111,6 +111,7 @@ pub(super) fn translate(lines: &[ConfLine], around: ConfSurroundings) -> Transla
             outcome,
         });
     }
+    translator.add_anonymous_mechanism();
     translator.add_addresses();
     translator.restrict_other_stomp_ports();
     translator.finish_mqtt();
@@ -307,9 +308,7 @@ impl<'a> ConfTranslator<'a> {
                 }
                 _ => Err("it must be classic, quorum or stream".into()),
             },
-            ["anonymous_login_user"] if value == "none" => Ok(KeyOutcome::Taken(
-                "no ANONYMOUS among the mechanisms".into(),
-            )),
+            ["anonymous_login_user"] if value == "none" => Ok(self.refuse_anonymous(line)),
             ["anonymous_login_pass"] => self.take_anonymous_password(),
             [
                 "amqp1_0",

@@ -79,6 +79,8 @@ pub(crate) struct ConfSurroundings {
     pub has_stomp_plugin: bool,
     /// RabbitMQ would run the management plugin.
     pub has_management_plugin: bool,
+    /// There is a list of plugins, without that for shovels.
+    pub lacks_shovel_plugin: bool,
 }
 
 /// Variables override files, as in RabbitMQ.
@@ -93,6 +95,7 @@ pub(crate) fn translate(
         has_stream_plugin: plugins.has("stream"),
         has_stomp_plugin: plugins.has("stomp"),
         has_management_plugin: plugins.has("management"),
+        lacks_shovel_plugin: plugins.is_listed() && !plugins.has("shovel"),
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);

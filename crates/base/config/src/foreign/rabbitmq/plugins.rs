@@ -77,7 +77,8 @@ impl EnabledPlugins {
             let is_managed = name == "management" && enabled.ends_with("_management");
             let needed = enabled
                 .strip_prefix("web_")
-                .or(enabled.strip_suffix("_management"));
+                .or(enabled.strip_suffix("_management"))
+                .or(enabled.strip_suffix("_prometheus"));
             enabled == name || needed == Some(name) || is_managed
         };
         self.names.iter().any(|it| implies(short(it)))

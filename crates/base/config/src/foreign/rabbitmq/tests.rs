@@ -386,7 +386,7 @@ fn a_server_starts_with_each_number_that_is_not_refused() {
     }
     assert_eq!(
         translate("anonymous_login_user = none").to_toml(),
-        "[mqtt]\nallow_anonymous = false\n\n"
+        "[access]\nanonymous_networks = []\n\n[mqtt]\nallow_anonymous = false\n\n"
     );
 }
 

@@ -151,7 +151,9 @@ fn a_first_value_undoes_no_command_and_a_changed_one_applies() {
     assert!(server.topology.user("app").unwrap().tags.is_empty());
     server.delete("app");
     assert_eq!(server.start(&APP.replace("one", "two")), "");
-    assert_eq!(server.start(APP), "app:one");
+    assert_eq!(server.start(APP), "");
+    assert_eq!(server.start(""), "");
+    assert_eq!(server.start(&APP.replace("one", "two")), "app:two");
 }
 
 #[test]

@@ -75,14 +75,37 @@ impl ConfTranslator<'_> {
             && (!is_known || or_guest("anonymous_login_pass") == or_guest("default_pass"))
     }
 
+    pub(super) fn refuse_anonymous(&mut self, line: &ConfLine) -> KeyOutcome {
+        const OURS: &str = "access.anonymous_networks";
+        self.translation.append(OURS, [].into_iter(), &line.place);
+        KeyOutcome::Taken(format!("no ANONYMOUS among the mechanisms, and no {OURS}"))
+    }
+
+    /// Only RabbitMQ 4 has `anonymous_login_user`, and there `ANONYMOUS` is among the default mechanisms.
+    fn implies_anonymous(&self) -> bool {
+        self.has_keys("anonymous_login_user") && !self.has_keys("auth_mechanisms")
+    }
+
+    /// Must be called after all lines.
+    pub(super) fn add_anonymous_mechanism(&mut self) {
+        let line = self.lines.get("anonymous_login_user").copied();
+        let Some(line) = line.filter(|_| self.implies_anonymous() && self.admits_anonymous())
+        else {
+            return;
+        };
+        for name in ["PLAIN", "AMQPLAIN", "ANONYMOUS"] {
+            let taken = self.take_mechanism(&ConfLine::new(&line.place, "auth_mechanisms", name));
+            taken.expect("these are mechanisms");
+        }
+    }
+
     /// The plugin of RabbitMQ 3.
     pub(super) fn take_amqp10_plugin(name: &str, value: &str) -> KeyResult {
         match (name, value) {
             ("default_user", "none") => as_it_is("AMQP 1.0 clients must use SASL"),
-            ("default_user", _) => super::omitted(
-                "as in RabbitMQ 4, clients must use SASL; set anonymous_login_user, and add ANONYMOUS to \
-                 auth_mechanisms",
-            ),
+            ("default_user", _) => {
+                super::omitted("as in RabbitMQ 4, clients must use SASL; set anonymous_login_user")
+            }
             ("protocol_strict_mode", _) => {
                 super::without_effect("Troika always checks the protocol")
             }
@@ -91,11 +114,10 @@ impl ConfTranslator<'_> {
     }
 
     pub(super) fn take_anonymous_password(&self) -> KeyResult {
-        match self
+        let is_listed = self
             .values("auth_mechanisms.")
-            .any(|name| name == "ANONYMOUS")
-            && self.admits_anonymous()
-        {
+            .any(|name| name == "ANONYMOUS");
+        match (is_listed || self.implies_anonymous()) && self.admits_anonymous() {
             true => Ok(KeyOutcome::Taken("amqp.anonymous_login_password".into())),
             false => as_it_is("no client logs in with ANONYMOUS"),
         }

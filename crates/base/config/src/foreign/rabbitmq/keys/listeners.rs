@@ -227,6 +227,7 @@ impl<'a> ConfTranslator<'a> {
         let is_first = self.translation.get(OURS).is_none();
         let taken = self.add(OURS, &line.value, line)?;
         if !is_first
+            || line.value != "EXTERNAL"
             || self
                 .values("auth_mechanisms.")
                 .any(|name| name != "EXTERNAL")

@@ -12,6 +12,9 @@ impl ConfTranslator<'_> {
     pub(super) fn take_shovel_setting(&mut self, line: &ConfLine) -> KeyResult {
         let name = line.key.strip_prefix(KEY);
         match (name.map(|it| it.strip_prefix('.')), &line.syntax) {
+            (Some(_), _) if self.around.lacks_shovel_plugin => {
+                as_it_is("no static shovel runs, because rabbitmq_shovel is not enabled")
+            }
             (Some(Some(name)), LineSyntax::Erlang { .. }) => self.take_static_shovel(name, line),
             (Some(None), _) if line.value == "none" => as_it_is("the list is empty"),
             (Some(_), _) => omitted("static shovels are a list in advanced.config"),
