@@ -23,6 +23,9 @@ section! {
         /// At ActiveMQ's HTTP API, a request without credentials counts as one of the default user `admin`, as long as
         /// that user has its default password.
         activemq_login_optional: bool;
+        /// At ActiveMQ's HTTP API, the login `user`/`user` counts as that of the default user `admin`, as long as
+        /// `admin` has its default password and `user` does not exist.
+        activemq_shipped_user: bool;
         /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.
         metrics_per_object: bool;
         /// These web pages, such as `https://shop.example`, may use the management API from a browser (CORS). `*`

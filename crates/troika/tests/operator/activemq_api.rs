@@ -51,11 +51,11 @@ fn an_autoscaler_reads_the_length_of_a_queue() {
 }
 
 #[test]
-fn a_request_without_credentials_is_the_default_admin_only_while_that_exists() {
+fn a_request_without_credentials_or_of_user_is_the_default_admin_only_while_that_exists() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(
         dir.path().join("troika.toml"),
-        "http.activemq_login_optional = true",
+        "http.activemq_login_optional = true\nhttp.activemq_shipped_user = true",
     )
     .unwrap();
     let (_server, api) = start_at(dir.path(), "activemq_api");
@@ -68,8 +68,10 @@ fn a_request_without_credentials_is_the_default_admin_only_while_that_exists() {
     // A request for another host counts as one from another machine.
     assert_eq!([status("localhost"), status("broker")], [200, 401]);
     assert_eq!(get(api, WRONG, "/api/jolokia/version", ORIGIN).status, 401);
+    let of_user = || get(api, "dXNlcjp1c2Vy", "/api/jolokia/version", ORIGIN).status;
+    assert_eq!(of_user(), 200);
     done(dir.path(), "user delete admin");
-    assert_eq!(status("localhost"), 401);
+    assert_eq!([status("localhost"), of_user()], [401; 2]);
 }
 
 /// ActiveMQ's guides say: open port 8161, and log in as `admin`.

@@ -54,6 +54,9 @@ use subscribers::Subscribers;
 pub(super) use console_pages::ConsolePort;
 pub(super) use policy::JolokiaPolicy;
 
+/// `user:user`, the second login of the realm that comes with ActiveMQ.
+const SHIPPED_USER: &str = "Basic dXNlcjp1c2Vy";
+
 const REALM: HeaderValue = HeaderValue::from_static("basic realm=\"ActiveMQRealm\"");
 
 /// Whether a path belongs to [`router`] even if the port has the console.
@@ -151,10 +154,17 @@ impl ActivemqSite {
         let turn = self.api.new_login(&headers, &peer).await;
         let admit = move || -> Result<ActivemqUser, ApiError> {
             let topology = node.topology()?;
-            let needs_none = node.http.activemq_login_optional && headers.is_empty();
+            let stands_for_admin = match headers.get(AUTHORIZATION) {
+                None => node.http.activemq_login_optional,
+                Some(login) => {
+                    node.http.activemq_shipped_user
+                        && login == SHIPPED_USER
+                        && topology.user("user").is_none()
+                }
+            };
             let login = match topology
                 .user("admin")
-                .filter(|it| needs_none && is_built_in(it))
+                .filter(|it| stands_for_admin && is_built_in(it))
             {
                 Some(admin) => {
                     node.logins

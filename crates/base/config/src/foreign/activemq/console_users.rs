@@ -25,6 +25,7 @@ const REALM_FILE: &str = "jetty-realm.properties";
 /// Whether the users of the broker may use the console's port.
 pub(super) const BROKER_USERS: &str = "http.activemq_only_users";
 const NO_LOGIN: &str = "http.activemq_login_optional";
+const SHIPPED_USER: &str = "http.activemq_shipped_user";
 const ADD_USER: &str = "add an operator with `troika user add --tags administrator`";
 const DEFAULT_PASSWORDS: &str =
     "a password that is its user's name works only from this machine; change it";
@@ -91,9 +92,18 @@ impl XmlTranslator<'_> {
                 .is_some_and(|(_, roles)| is_administrator(roles))
         {
             let has_role = |roles| constraints.iter().any(|wanted| passes(roles, wanted));
-            let others = users.iter().filter(|(name, (_, roles))| {
-                !["admin", "guest"].contains(&name.as_str()) && has_role(roles)
-            });
+            let uses_jolokia = |roles| console.jolokia_roles.iter().all(|it| passes(roles, it));
+            let mut known = vec!["admin", "guest"];
+            if users
+                .get("user")
+                .is_some_and(|(_, roles)| has_role(roles) && uses_jolokia(roles))
+            {
+                self.settings.set(SHIPPED_USER, true.into(), &console.place);
+                known.push("user");
+            }
+            let others = users
+                .iter()
+                .filter(|(name, (_, roles))| !known.contains(&name.as_str()) && has_role(roles));
             let others = Vec::from_iter(others.map(|(name, _)| name));
             if !others.is_empty() {
                 let why = format!(

@@ -63,14 +63,23 @@ fn the_default_users_exist_only_while_the_realm_has_them() {
 }
 
 #[test]
-fn a_user_of_the_shipped_realm_that_does_not_exist_is_named() {
+fn each_user_of_a_realm_with_default_passwords_logs_in_or_is_named() {
     let jetty = format!("<beans>{REALM}</beans>");
-    for (further, expected) in [("", 0), ("user: user, user", 1), ("user: user, other", 0)] {
+    for (further, has_user, is_named) in [
+        ("", false, false),
+        ("user: user, user", true, false),
+        ("user: user, other", false, false),
+        ("bob: bob, user", false, true),
+    ] {
         let realm = format!("admin: admin, admin\n{further}");
-        let found = super::read(XML.as_bytes(), &[("jetty.xml", &jetty), ("realm", &realm)]);
-        let keys = found.unwrap().keys.into_iter();
-        let named = keys.filter(|key| key.to_string().contains("[\"user\"] cannot log in"));
-        assert_eq!(named.count(), expected, "{further}");
+        let files = [("jetty.xml", &*jetty), ("realm", &realm)];
+        assert_eq!(config(XML, &files).http.activemq_shipped_user, has_user);
+        let mut keys = super::read(XML.as_bytes(), &files)
+            .unwrap()
+            .keys
+            .into_iter();
+        let named = keys.any(|key| key.to_string().contains("cannot log in"));
+        assert_eq!(named, is_named, "{further}");
     }
 }
 
