@@ -203,6 +203,28 @@ fn a_secured_broker_and_its_console_have_their_own_users_at_all_connectors() {
 }
 
 #[test]
+fn the_role_of_the_console_gives_no_right_to_send() {
+    let dir = tempfile::tempdir().unwrap();
+    let plugins = "<plugins><simpleAuthenticationPlugin><users>\
+        <authenticationUser username='ops' password='same' groups='g'/></users></simpleAuthenticationPlugin>\
+        <authorizationPlugin><map><authorizationMap><authorizationEntries>\
+        <authorizationEntry queue='own' read='g' write='g' admin='g'/>\
+        </authorizationEntries></authorizationMap></map></authorizationPlugin></plugins>";
+    let xml = broker(plugins, &["stomp://127.0.0.1:0"]);
+    let realm = ("jetty-realm.properties", "ops: same, admin");
+    let (_server, at) = start(dir.path(), &[("activemq.xml", &*xml), realm], &[]);
+    let status = |queue: &str| {
+        let request = format!(
+            "POST /api/message/{queue}?type=queue&body=b HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+             Authorization: Basic {}\r\nContent-Length: 0\r\n\r\n",
+            STANDARD.encode("ops:same")
+        );
+        send(at["activemq_api"], request.as_bytes()).status
+    };
+    assert_eq!(["own", "secret"].map(status), [200, 500]);
+}
+
+#[test]
 fn a_forced_message_survives_a_crash_and_a_new_limit_refuses_only_new_frames() {
     let dir = tempfile::tempdir().unwrap();
     let forcing = "<plugins><forcePersistencyModeBrokerPlugin persistenceFlag='true'/></plugins>";

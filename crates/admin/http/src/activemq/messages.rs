@@ -87,10 +87,10 @@ pub(super) async fn answer(
         Ok(user) => user,
         Err(refusal) => return refusal,
     };
-    if !user.may_use_broker() {
+    let Some(user) = user.into_client() else {
         let text = "the broker has no user with this name and password\n";
         return response(StatusCode::FORBIDDEN, text);
-    }
+    };
     let (query, memory) = (
         parts.uri.query().unwrap_or_default(),
         Arc::clone(&user.memory),

@@ -36,6 +36,7 @@ use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
 use control::queries::FindNamespace;
+use gateway::access::ADMINISTRATOR;
 use gateway::frontend::Protocol;
 use server::setup::users::is_built_in;
 use tokio::task::spawn_blocking;
@@ -122,10 +123,16 @@ async fn at_leader(State(api): State<Arc<Api>>, request: Request, here: Next) ->
 }
 
 impl ActivemqUser {
-    /// As in ActiveMQ, a user of the console alone cannot send and receive where the broker has users of its own.
-    fn may_use_broker(&self) -> bool {
-        let has = |tag| self.login.identity.has_tag(tag);
-        !has(HTTP_ONLY_TAG) || has(ACTIVEMQ_ONLY_TAG)
+    /// As in ActiveMQ, a user of Jetty's realm sends and receives as the broker's user of its name: its role gives it
+    /// no right there. `None` if the broker has no such user.
+    fn into_client(mut self) -> Option<ActivemqUser> {
+        let identity = &mut self.login.identity;
+        if !identity.has_tag(HTTP_ONLY_TAG) {
+            return Some(self);
+        }
+        let tags = identity.tags.iter().filter(|tag| ***tag != *ADMINISTRATOR);
+        identity.tags = tags.cloned().collect();
+        identity.has_tag(ACTIVEMQ_ONLY_TAG).then_some(self)
     }
 
     /// See [`ApiNode::count`].
