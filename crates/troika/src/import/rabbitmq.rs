@@ -23,7 +23,7 @@ const VARIABLES: [&str; 4] = [
 const NO_REMOTE_USER: &str = "the files let nobody log in from another machine, and the container image does not \
     start like that; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or TROIKA_TRUST for guest";
 const LOCAL_GUEST: &str = "guest logs in from this machine only, as with RabbitMQ's packages; to admit it from others, \
-    as RabbitMQ's image does, set TROIKA_TRUST";
+    as RabbitMQ's image does, set TROIKA_TRUST, and for its WebSockets also listeners.web_origins";
 const COOKIE: &str = "a new cluster waits for all its nodes; they need the same RABBITMQ_ERLANG_COOKIE or \
     .erlang.cookie, and a short one needs TROIKA_TRUST";
 const OPEN_METRICS: &str = "port 15692 shows the names of queues without a login, although rabbitmq_prometheus is not \

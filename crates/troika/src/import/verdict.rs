@@ -103,6 +103,7 @@ impl ImportVerdict {
             .filter_map(|it| missing_key(it));
         if keys.any(|key| reason.contains(key)) {
             self.is_incomplete = true;
+            self.add_unchecked(format!("{reason}; {NEEDED}"));
         } else {
             self.add_obstacle(reason);
         }

@@ -108,6 +108,7 @@ pub(crate) fn translate(
     lines.extend(variables.take_settings());
     if around.is_image {
         lines.extend(variables.take_tls());
+        lines.extend(variables.take_watermark());
     }
     encrypted::decrypt_lines(&mut lines);
     let mut translation = keys::translate(&lines, around);

@@ -441,3 +441,22 @@ fn no_file_causes_a_panic() {
         }
     }
 }
+
+#[test]
+fn the_image_takes_the_watermark_of_its_old_variable() {
+    let around = super::ConfSurroundings {
+        is_image: true,
+        ..Default::default()
+    };
+    for (value, expected) in [
+        ("0.6", "memory_percent = 60"),
+        ("56%", "memory_percent = 56"),
+        ("1024MiB", "memory_bytes = 1073741824"),
+    ] {
+        let variable = ("RABBITMQ_VM_MEMORY_HIGH_WATERMARK".into(), value.into());
+        let text = super::translate(None, &[variable], around)
+            .unwrap()
+            .to_toml();
+        assert!(text.contains(expected), "{text}");
+    }
+}

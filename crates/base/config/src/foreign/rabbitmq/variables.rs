@@ -51,16 +51,14 @@ const KEYS: [(&str, &str); 4] = [
     ("RABBITMQ_DEFAULT_VHOST", "default_vhost"),
 ];
 
+const WATERMARK: &str = "RABBITMQ_VM_MEMORY_HIGH_WATERMARK";
 /// How the variables begin with which RabbitMQ's image does not start, and the keys that replace them.
 const REMOVED: [(&str, &str); 5] = [
     ("RABBITMQ_DEFAULT_USER_FILE", "default_user"),
     ("RABBITMQ_DEFAULT_PASS_FILE", "default_pass"),
     ("RABBITMQ_SSL_", "ssl_options"),
     ("RABBITMQ_MANAGEMENT_SSL_", "management.ssl"),
-    (
-        "RABBITMQ_VM_MEMORY_HIGH_WATERMARK",
-        "vm_memory_high_watermark",
-    ),
+    (WATERMARK, "vm_memory_high_watermark"),
 ];
 /// The options of TLS among them. Applications have other variables that begin alike.
 const TLS_OPTIONS: [&str; 6] = [
@@ -207,6 +205,21 @@ impl RabbitmqVariables {
             lines.push(line);
         }
         lines
+    }
+
+    /// RabbitMQ's image has taken a share, a percentage or a size in this variable until 3.8.
+    pub fn take_watermark(&mut self) -> Option<ConfLine> {
+        let (value, place) = self.0.remove(WATERMARK)?;
+        let percent = value
+            .strip_suffix('%')
+            .and_then(|it| it.parse::<f64>().ok());
+        let share = percent.map(|it| it / 100.0);
+        let (kind, value) = match share.or(value.parse().ok().filter(|it| *it <= 1.0)) {
+            Some(share) => ("relative", share.to_string()),
+            None => ("absolute", value),
+        };
+        let key = format!("vm_memory_high_watermark.{kind}");
+        Some(ConfLine::new(place, &key, &value))
     }
 
     /// The value of Erlang's argument `-setcookie`, with that name.
