@@ -6,7 +6,6 @@ import pika
 import stomp
 from scenario import run
 from stomp_peer import Peer
-from timeouts import ANSWER_S
 
 BOB = {"login": "bob", "passcode": "sesame"}
 LARGE = "0123456789" * 30_000
@@ -28,9 +27,6 @@ def exchange(s, peer, what):
     peer.send(queue, LARGE)
     s.check(peer.bodies(1) == [LARGE], "the message")
     peer.close()
-    if isinstance(peer.connection, stomp.WSStompConnection):
-        # Its reader may still use the descriptor, whose number the next connection would get.
-        peer.connection.transport.io_thread.join(ANSWER_S)
     s.ok(what)
 
 
