@@ -120,7 +120,7 @@ impl TranslatedSettings {
         plugins.is_listed() && !plugins.has("prometheus")
     }
 
-    /// Adds what a server would imply for STOMP, MQTT and its ports, if these settings are from a file or folder of RabbitMQ's.
+    /// Adds what a server would imply for STOMP, MQTT and its ports, if these settings are from RabbitMQ's files.
     pub fn with_plugins_of(self, path: &Path) -> TranslatedSettings {
         let Some(place) = source_among_brokers(path) else {
             return self;

@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! - An unchanged entry undoes no command, and a removed one deletes no user.
-//! - New credentials bring no deleted user back, unless its entry was removed in between. Secrets are rotated by routine.
+//! - New credentials bring no deleted user back, unless its entry was removed in between. Rotation is routine.
 //! - A password that everybody knows replaces no other. It is what remains when an operator removes the password from
 //!   the settings.
 //! - The record has only hashes.

@@ -129,7 +129,8 @@ fn connectors(server: &MbeanServer<'_>) -> Value {
     json!(urls)
 }
 
-/// Which alarms block producers, or else whether `storeUsage` is near its limit, or else which members of the cluster are absent.
+/// Which alarms block producers, or else whether `storeUsage` is near its limit, or else which members of the
+/// cluster are absent.
 pub(super) fn health(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
     let reason = match server.overview()?.alarms {
         Alarms::NONE => {
