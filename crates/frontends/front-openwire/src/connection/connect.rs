@@ -3,7 +3,7 @@
 use broker::id::SessionId;
 use broker::memory::MemoryShortage;
 use declarations::activemq::error::OpenwireError;
-use gateway::access::{Denied, User};
+use gateway::access::{ADMINISTRATOR, Denied, User};
 use gateway::frontend::{CloseMode, EntryRefusal};
 use gateway::guard::Rights;
 use openwire::{ConnectionInfo, ExceptionClass};
@@ -92,9 +92,11 @@ impl OpenwireConnection {
         let connections = &mut scope.cx.connections;
         connections.set_client(scope.session, &user, &client.to_str());
         connections.set_authenticated(scope.session);
-        // An administrator of the HTTP API can change all rights, so no entry limits it.
-        let is_operator = connections.local_user(scope.session).is_some()
-            && user.has_tag(gateway::access::ADMINISTRATOR);
+        // An administrator of the HTTP API can change all rights, so no entry limits it, unless the API has opened the
+        // connection without that tag.
+        let is_administrator = |it: &User| it.has_tag(ADMINISTRATOR);
+        let opener = connections.local_user(scope.session);
+        let is_operator = opener.is_some_and(is_administrator) && is_administrator(&user);
         let entries = scope.jms.settings.authorization.clone();
         let rights = Rights::jms(user, scope.session, entries.filter(|_| !is_operator));
         scope.client.register(rights, info);
