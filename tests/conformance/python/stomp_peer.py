@@ -1,7 +1,9 @@
 """A connection of stomp.py whose frames can be awaited."""
 
+import contextlib
 import itertools
 import queue
+import socket
 
 import stomp
 
@@ -88,5 +90,11 @@ class Peer(stomp.ConnectionListener):
 
     def drop(self):
         """Waits for the reading thread. It could otherwise read from the next socket that gets the same descriptor."""
-        self.connection.transport.disconnect_socket()
-        self.connection.transport.io_thread.join(ANSWER_S)
+        transport = self.connection.transport
+        transport.running = False
+        # Below TLS and WebSocket, whose state only one thread may use.
+        with contextlib.suppress(OSError, TypeError):
+            own = transport.socket
+            socket.socket.shutdown(getattr(own, "sock", own), socket.SHUT_RDWR)
+        transport.io_thread.join(ANSWER_S)
+        transport.disconnect_socket()
