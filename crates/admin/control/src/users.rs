@@ -15,7 +15,8 @@ use broker::topology::{
 };
 use config::password::PasswordHashing;
 use config::{PasswordRule, SecretKey, password};
-use gateway::access::{ADMINISTRATOR, stored_topic_pattern};
+use declarations::rocketmq::acl_decision;
+use gateway::access::stored_topic_pattern;
 use logins::Steps;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
@@ -158,16 +159,12 @@ fn set_user(
     change: &UserChange,
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
-    let was_administrator = is_administrator(&spec);
+    let was_administrator = acl_decision::has_tag(&spec);
     let mut spec = with_change(spec, change, &rule)?;
-    if was_administrator && !is_administrator(&spec) {
+    if was_administrator && !acl_decision::has_tag(&spec) {
         end_implied_permissions(handle, &mut spec)?;
     }
     apply_to_user(handle, TopologyChange::SetUser(spec))
-}
-
-fn is_administrator(user: &UserSpec) -> bool {
-    user.tags.iter().any(|tag| **tag == *ADMINISTRATOR)
 }
 
 /// An initial user enters each new virtual host, which an administrator could also permit itself. Without that tag, it
