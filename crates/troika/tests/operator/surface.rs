@@ -348,6 +348,13 @@ fn merged(lists: &[String]) -> Vec<(&str, SurfaceLines)> {
     all
 }
 
+/// A command about a bridge answers with links that may still be starting, and have measured nothing. Returns the step
+/// that shows the same document later.
+fn view_of_bridge(step: &str) -> Option<String> {
+    let name = step.strip_prefix("troika bridge ")?.split(' ').nth(1)?;
+    Some(format!("troika bridge show {name} --json"))
+}
+
 #[test]
 fn everything_that_a_release_has_offered_is_there() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/operator");
@@ -371,12 +378,19 @@ fn everything_that_a_release_has_offered_is_there() {
         let Some((mark @ ("$" | "?"), step)) = line.split_once(' ') else {
             continue;
         };
-        // After the first loss, the others are reported without waiting.
-        let is_patient = mark == "?" && gone.is_empty();
         let polling = Polling::start();
         let mut missing = &pinned - &probe.observe(step);
-        while is_patient && !missing.is_empty() && polling.pause() {
-            missing = &missing - &probe.observe(step);
+        let only_links = missing.iter().all(|line| line.starts_with(".links"));
+        let again = match mark {
+            "?" => Some(step.to_owned()),
+            _ => view_of_bridge(step).filter(|_| only_links),
+        };
+        // After the first loss, the others are reported without waiting.
+        while let Some(again) = again.as_ref().filter(|_| gone.is_empty())
+            && !missing.is_empty()
+            && polling.pause()
+        {
+            missing = &missing - &probe.observe(again);
         }
         gone.extend(missing.iter().map(|line| format!("{step}: {line}\n")));
         checked += pinned.len();
