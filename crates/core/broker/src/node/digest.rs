@@ -32,7 +32,7 @@ use crate::id::ShardId;
 /// logged only where [`Topology::require_version`](crate::topology::Topology::require_version) allows it.
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
-pub const MACHINE_VERSION: u32 = 5;
+pub const MACHINE_VERSION: u32 = 6;
 /// The version with prepared branches, repeating jobs, and the options for removal.
 pub const MACHINE_VERSION_THIRD: u32 = 3;
 /// The version with annotations, [extended](crate::record::Envelope::is_extended) records, retained messages, and the
@@ -42,6 +42,8 @@ pub const MACHINE_VERSION_FOURTH: u32 = 4;
 /// batches like version 4. It also knows the limit of stored bytes of a namespace, can forget keys early, and names
 /// the payers of objects. Its leads can [admit workers](crate::node::Node::admit_workers).
 pub const MACHINE_VERSION_FIFTH: u32 = 5;
+/// The version whose members all know the later frames of a worker's trunk.
+pub const MACHINE_VERSION_SIXTH: u32 = 6;
 
 /// A SHA-256 hash of the durable state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -138,8 +138,8 @@ use definitions::WatchedChanges;
 use delayed_scans::DelayedScans;
 use deleted_targets::DeletedTargets;
 pub use digest::{
-    MACHINE_VERSION, MACHINE_VERSION_FIFTH, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD,
-    StateDigest,
+    MACHINE_VERSION, MACHINE_VERSION_FIFTH, MACHINE_VERSION_FOURTH, MACHINE_VERSION_SIXTH,
+    MACHINE_VERSION_THIRD, StateDigest,
 };
 pub use entry_size::ENTRY_BYTES_MAX;
 use full_namespaces::StorageLimits;
