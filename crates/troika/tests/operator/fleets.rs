@@ -1,4 +1,5 @@
-//! Generated passwords, the choice of the hash, and logins beside a fleet that waits for slow hashes.
+//! Generated passwords, the choice of the hash, logins beside a fleet that waits for slow hashes, and a fleet at a new
+//! leader.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,10 +11,13 @@ use serde_json::json;
 
 use crate::control::{done, fails, json as shown};
 use crate::http::{GUEST, call, start, start_at};
+use crate::relay::nodes::RelayingNodes;
 use crate::waiting::dial;
 
 const ALL: &str = "--permission .* .* .*";
 const FLEET: usize = 200;
+const SLOW_HASHES: &str = "troika_login_slow_hashes_total";
+const PROOFS: &str = "troika_login_password_proofs";
 
 /// Sends the CONNECT of MQTT 3.1.1.
 fn connect(at: SocketAddr, name: &str, password: &str) -> TcpStream {
@@ -155,4 +159,89 @@ fn requests_that_need_no_slow_hash_overtake_others() {
     let form = "username=admin&password=admin";
     assert_eq!(call(api, GUEST, "POST", "/login", form).status, 200);
     assert_overtaken(&fleet);
+}
+
+/// Gives the devices `d0`, `d1` and so on their own name as a chosen password.
+fn add_devices(nodes: &RelayingNodes, leader: usize, count: u64) {
+    let names = Vec::from_iter((0..count).map(|number| format!("d{number}")));
+    let dir = nodes.dir(leader);
+    done(&dir, &format!("user generate {} {ALL}", names.join(" ")));
+    for name in names {
+        done(&dir, &format!("user password {name} --password {name}"));
+    }
+}
+
+#[test]
+fn a_fleet_repeats_no_slow_hash_after_a_handover_a_kill_or_a_rolling_restart() {
+    const DEVICES: u64 = 5;
+    let mut nodes = RelayingNodes::start("");
+    let [first, second, _] = nodes.roles();
+    add_devices(&nodes, first, DEVICES);
+    let await_proofs = |nodes: &RelayingNodes, count| {
+        nodes.roles();
+        nodes.until("all nodes have the proofs", || {
+            (0..3).all(|node| nodes.metric(node, PROOFS) == count)
+        });
+    };
+    let hashes_of_a_return = |nodes: &RelayingNodes, running: &[usize]| {
+        let hashes = || running.iter().map(|node| nodes.metric(*node, SLOW_HASHES));
+        let before: u64 = hashes().sum();
+        for name in (0..DEVICES).map(|number| format!("d{number}")) {
+            assert!(admits(nodes.at(running[0], "mqtt"), &name, &name));
+        }
+        hashes().sum::<u64>() - before
+    };
+    assert_eq!(hashes_of_a_return(&nodes, &[0, 1, 2]), DEVICES);
+    await_proofs(&nodes, DEVICES);
+
+    done(
+        &nodes.dir(first),
+        &format!("cluster lead {}", nodes.name(second)),
+    );
+    nodes.until("the other node leads", || nodes.passes(second, "leader"));
+    let [leader, others @ ..] = nodes.roles();
+    assert_eq!(hashes_of_a_return(&nodes, &[0, 1, 2]), 0);
+
+    nodes.processes[leader].kill();
+    nodes.until("another node leads", || {
+        others.iter().any(|node| nodes.passes(*node, "leader"))
+            && others.iter().all(|node| nodes.passes(*node, "ready"))
+    });
+    assert_eq!(hashes_of_a_return(&nodes, &others), 0);
+    nodes.processes[leader] = nodes.serve(leader);
+
+    for node in 0..3 {
+        await_proofs(&nodes, DEVICES);
+        nodes.processes[node].end();
+        nodes.processes[node] = nodes.serve(node);
+    }
+    await_proofs(&nodes, DEVICES);
+    assert_eq!(hashes_of_a_return(&nodes, &[0, 1, 2]), 0);
+
+    let [leader, follower, _] = nodes.roles();
+    done(&nodes.dir(leader), "user password d0 --password other");
+    done(&nodes.dir(leader), "user delete d1");
+    await_proofs(&nodes, DEVICES - 2);
+    let mqtt = nodes.at(follower, "mqtt");
+    assert!(!admits(mqtt, "d0", "d0") && !admits(mqtt, "d1", "d1") && !admits(mqtt, "d2", "d3"));
+    assert!(admits(mqtt, "d0", "other"));
+}
+
+#[test]
+fn a_learner_gets_no_proof() {
+    let nodes = RelayingNodes::start_with(|node| ["", ["", "", "role = 'learner'"][node]]);
+    let mut leader = None;
+    nodes.until("all nodes are ready", || {
+        leader = (0..2).find(|node| nodes.passes(*node, "leader"));
+        leader.is_some() && (0..3).all(|node| nodes.passes(node, "ready"))
+    });
+    add_devices(&nodes, leader.unwrap(), 3);
+    // Each round takes a tick of the voters, so the learner has had some, too.
+    for (count, name) in [(1, "d0"), (2, "d1"), (3, "d2")] {
+        assert!(admits(nodes.at(2, "mqtt"), name, name));
+        nodes.until("both voters have the proof", || {
+            (0..2).all(|node| nodes.metric(node, PROOFS) == count)
+        });
+    }
+    assert_eq!(nodes.metric(2, PROOFS), 0);
 }

@@ -176,7 +176,7 @@ pub(super) enum ForwardedLogin {
 
 /// Finds the users of requests.
 pub(super) struct Logins {
-    passwords: Arc<PasswordChecker>,
+    pub passwords: Arc<PasswordChecker>,
     remote: Arc<RemoteLogins>,
     guesses: Mutex<LoginThrottle>,
     /// The different passwords that this node has forwarded without knowing them.

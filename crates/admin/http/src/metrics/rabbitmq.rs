@@ -57,6 +57,7 @@ pub(super) fn of_node(
 ) -> ScrapeResult {
     write_node(PREFIX, &MetricSelection::EVERYTHING, scrape, out)?;
     write_health(scrape, out)?;
+    super::logins::write(scrape, out)?;
     write_identity(endpoint, scrape, out)
 }
 

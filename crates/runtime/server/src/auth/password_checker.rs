@@ -1,7 +1,7 @@
 //! Checks passwords, and remembers the results, so that repeated logins are cheap.
 //!
-//! Only a keyed hash of a password is remembered, and the key never leaves the process. It covers the
-//! stored hash, so a new password ends the old one.
+//! A right password is remembered as a [proof](super::password_proofs). Of other attempts, only a keyed hash is
+//! remembered, and the key never leaves the process. Both cover the stored hash, so a new password ends the old one.
 //!
 //! A wrong password costs one slow hash for each name, whether or not that user exists and has a slow hash. So the
 //! time of a refusal does not tell which users exist. Wrong passwords have their own table, and never evict right ones.
@@ -12,7 +12,8 @@
 //! Caveat: with a copy of the server's memory, which has the key, recent passwords can be guessed
 //! fast.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use broker::topology::Topology;
@@ -21,6 +22,7 @@ use config::password::{DUMMY_HASH, HashMemory};
 use sha2::{Digest, Sha256};
 
 use crate::auth::login_throttle::GuessCount;
+use crate::auth::password_proofs::{PasswordProof, PasswordProofs};
 
 /// The older half is forgotten if there are more. A half has room for all users.
 const PROOFS_MAX: usize = 400_000;
@@ -66,8 +68,8 @@ pub(crate) type AttemptId = Proof;
 /// Shared by all threads that check passwords.
 pub struct PasswordChecker {
     key: [u8; 32],
-    /// For each slow hash, the proof of its password.
-    right: Mutex<RecentProofs<Proof>>,
+    pub right: PasswordProofs,
+    slow_hashes: AtomicU64,
     wrong: Mutex<RecentProofs>,
     /// Those of [`PasswordChecker::remember`].
     proofs: Mutex<RecentProofs>,
@@ -90,22 +92,18 @@ impl Drop for RunningCheck<'_> {
 
 /// A bounded table that keeps the proofs that are in use.
 #[derive(Default)]
-struct RecentProofs<V = ()> {
-    newer: HashMap<Proof, V>,
+struct RecentProofs {
+    newer: HashSet<Proof>,
     /// Those that were not used since `newer` was begun.
-    older: HashMap<Proof, V>,
+    older: HashSet<Proof>,
 }
 
-impl<V: Copy> RecentProofs<V> {
-    fn find(&mut self, proof: &Proof) -> Option<V> {
-        if let Some(value) = self.older.remove(proof) {
-            self.insert(*proof, value);
-        }
-        self.newer.get(proof).copied()
-    }
-
+impl RecentProofs {
     fn contains(&mut self, proof: &Proof) -> bool {
-        self.find(proof).is_some()
+        if self.older.remove(proof) {
+            self.insert(*proof);
+        }
+        self.newer.contains(proof)
     }
 
     fn remove(&mut self, proof: &Proof) {
@@ -113,11 +111,11 @@ impl<V: Copy> RecentProofs<V> {
         self.older.remove(proof);
     }
 
-    fn insert(&mut self, proof: Proof, value: V) {
+    fn insert(&mut self, proof: Proof) {
         if self.newer.len() >= PROOFS_MAX / 2 {
             self.older = std::mem::take(&mut self.newer);
         }
-        self.newer.insert(proof, value);
+        self.newer.insert(proof);
     }
 }
 
@@ -127,13 +125,24 @@ impl PasswordChecker {
         getrandom::fill(&mut key)?;
         Ok(PasswordChecker {
             key,
-            right: Mutex::default(),
+            right: PasswordProofs::default(),
+            slow_hashes: AtomicU64::new(0),
             proofs: Mutex::default(),
             seen: Mutex::default(),
             wrong: Mutex::default(),
             running: Mutex::default(),
             finished: Condvar::new(),
         })
+    }
+
+    /// How many slow hashes it has computed.
+    pub fn slow_hashes(&self) -> u64 {
+        self.slow_hashes.load(Ordering::Relaxed)
+    }
+
+    /// A random number that tells its proofs from those of an earlier start.
+    pub(super) fn table_id(&self) -> u64 {
+        u128::from_le_bytes(self.digest(&[b"table"])) as u64
     }
 
     /// Whether the password is right. Computes a slow hash unless [`PasswordChecker::recall`] has the answer.
@@ -152,21 +161,22 @@ impl PasswordChecker {
         if let Some(is_right) = self.recall(attempt) {
             return is_right;
         }
+        self.slow_hashes.fetch_add(1, Ordering::Relaxed);
         let is_slow = password::is_slow(attempt.stored);
         let is_right = verify(if is_slow { attempt.stored } else { DUMMY_HASH }) && is_slow;
         let PasswordAttempt {
             password, stored, ..
         } = attempt;
         if is_right && !attempt.is_locked_out {
-            let proof = self.proof(password, stored);
-            locked(&self.right).insert(self.digest(&[stored.as_bytes()]), proof);
+            let proof = PasswordProof::new(attempt.name, stored, password);
+            self.right.insert(proof);
             return true;
         }
         let refused = match is_right || self.is_proven(password, stored) {
             true => id,
             false => self.id_of(attempt.after(GuessCount::Open)),
         };
-        locked(&self.wrong).insert(refused, ());
+        locked(&self.wrong).insert(refused);
         false
     }
 
@@ -196,7 +206,8 @@ impl PasswordChecker {
     /// wait itself then answers the guess. A repeated guess tells nothing new, so this holds only once for each.
     pub fn refutes(&self, attempt: PasswordAttempt<'_>) -> bool {
         let stored = attempt.stored;
-        let knows_right = !password::is_slow(stored) || self.right_proof(stored).is_some();
+        let has_proof = || self.right.check(stored, attempt.password).is_some();
+        let knows_right = !password::is_slow(stored) || has_proof();
         !stored.is_empty() && knows_right && self.recall(attempt).is_none() && self.is_new(attempt)
     }
 
@@ -205,7 +216,7 @@ impl PasswordChecker {
         let id = self.id_of(attempt);
         let mut seen = locked(&self.seen);
         let is_new = !seen.contains(&id);
-        seen.insert(id, ());
+        seen.insert(id);
         is_new
     }
 
@@ -218,19 +229,14 @@ impl PasswordChecker {
 
     fn is_proven(&self, password: &[u8], stored: &str) -> bool {
         match password::is_slow(stored) {
-            true => self.right_proof(stored) == Some(self.proof(password, stored)),
+            true => self.right.check(stored, password) == Some(true),
             false => password::verify(password, stored),
         }
     }
 
-    fn right_proof(&self, stored: &str) -> Option<Proof> {
-        let hash = self.digest(&[stored.as_bytes()]);
-        locked(&self.right).find(&hash)
-    }
-
     pub fn remember(&self, password: &[u8], stored: &str) {
         let proof = self.proof(password, stored);
-        self.proofs().insert(proof, ());
+        self.proofs().insert(proof);
     }
 
     pub fn forget(&self, password: &[u8], stored: &str) {
@@ -268,7 +274,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
 
     use super::*;
 
@@ -356,7 +362,7 @@ mod tests {
         let fast = password::fast_hash(b"old").unwrap();
         assert!(checker.is_proven(b"old", &fast) && !checker.check(by_ann(b"new", &fast)));
         assert!(!checker.check(by_ann(b"", "")), "nobody has no password");
-        assert_eq!(locked(&checker.right).newer.len(), 1);
+        assert_eq!(checker.right.count(), 1);
     }
 
     #[test]
@@ -372,7 +378,7 @@ mod tests {
         let mut proofs = RecentProofs::default();
         let proof = |number: usize| (number as u128).to_le_bytes();
         for number in 0..=PROOFS_MAX + 1 {
-            proofs.insert(proof(number), ());
+            proofs.insert(proof(number));
             assert!(number % 1000 > 0 || proofs.contains(&proof(0)), "{number}");
         }
         assert!(!proofs.contains(&proof(1)));

@@ -206,6 +206,7 @@ impl Server {
             }
             engine.recorder().export_to(sink);
         }
+        let passwords = Arc::new(PasswordChecker::new()?);
         let cluster = config.cluster.as_ref().map(|cluster| {
             let around = NodeSurroundings {
                 config,
@@ -216,6 +217,7 @@ impl Server {
                 registry: &registry,
                 tokens: LINKS,
                 partners: replication.as_ref().map(|it| Arc::clone(&it.partners)),
+                passwords: Arc::clone(&passwords),
                 waker: Arc::clone(&waker),
             };
             ClusterNode::start(around, &engine, damage)
@@ -266,7 +268,6 @@ impl Server {
         let http_ports = ports.iter().filter(|port| port.name.is_http());
         connections.dial_rules = DialRules::new(config, http_ports.map(|port| port.at));
         connections.advertising = AdvertisingRules::new(config);
-        let passwords = Arc::new(PasswordChecker::new()?);
         let threads = password_threads();
         config::password::allow_at_once(threads);
         let pending = PendingLogins::start(threads, &passwords, &control);

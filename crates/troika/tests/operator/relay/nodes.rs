@@ -48,13 +48,20 @@ impl RelayingNodes {
             let [settings, cluster] = lines(node);
             fs::create_dir(nodes.dir(node)).unwrap();
             crate::reload::configure(&nodes.dir(node), &(nodes.file(node, settings) + cluster));
-            let mut serve = Command::new(env!("CARGO_BIN_EXE_troika"));
-            let log = fs::File::create(nodes.dir(node).join("log")).unwrap();
-            serve.arg("serve").current_dir(nodes.dir(node));
-            serve.stdout(log.try_clone().unwrap()).stderr(log);
-            nodes.processes.push(OperatorProcess::start(&mut serve));
+            nodes.processes.push(nodes.serve(node));
         }
         nodes
+    }
+
+    /// Starts the process of a node. It appends to the log of an earlier one.
+    pub fn serve(&self, node: usize) -> OperatorProcess {
+        let mut serve = Command::new(env!("CARGO_BIN_EXE_troika"));
+        let path = self.dir(node).join("log");
+        let log = fs::File::options().create(true).append(true).open(path);
+        let log = log.unwrap();
+        serve.arg("serve").current_dir(self.dir(node));
+        serve.stdout(log.try_clone().unwrap()).stderr(log);
+        OperatorProcess::start(&mut serve)
     }
 
     fn file(&self, node: usize, settings: &str) -> String {
@@ -107,6 +114,13 @@ impl RelayingNodes {
     pub fn counter(&self, node: usize, name: &str) -> u64 {
         let status = self.ask(node, "cluster status");
         status["counters"][name].as_u64().unwrap()
+    }
+
+    /// The value of a metric without labels.
+    pub fn metric(&self, node: usize, name: &str) -> u64 {
+        let page = crate::http::send(self.at(node, "metrics"), b"GET /metrics HTTP/1.0\r\n\r\n");
+        let mut samples = page.body.lines().filter_map(|it| it.split_once(' '));
+        samples.find(|it| it.0 == name).unwrap().1.parse().unwrap()
     }
 
     pub fn passes(&self, node: usize, probe: &str) -> bool {

@@ -43,6 +43,8 @@ pub const DISABLED: &str = "the user is disabled";
 
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
+/// A slow hash adds at most one proof, so the void ones stay few also on a single node, which has no other sweep.
+const PROOFS_SWEPT_PER_HASH: usize = 16;
 
 /// Which clients need no credentials, if their protocol has anonymous clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -169,6 +171,7 @@ impl AccessRules {
         topology: &Topology,
         now: Millis,
     ) -> Login {
+        self.passwords.right.sweep(topology, PROOFS_SWEPT_PER_HASH);
         let PendingLogin { session, peer, .. } = login;
         let authenticator = self.authenticator(session, topology, now);
         let authenticator = authenticator.after(login.guess);

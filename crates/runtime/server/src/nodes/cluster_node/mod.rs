@@ -15,6 +15,7 @@ mod operator_requests;
 pub(crate) mod own_data;
 mod pair;
 mod peer_requests;
+mod proofs;
 mod relays;
 mod roles;
 mod status;
@@ -40,6 +41,8 @@ use mio::event::Event;
 use mio::{Registry, Waker};
 use store::{Disk, LogShard, LogTime};
 
+use crate::auth::password_checker::PasswordChecker;
+use crate::auth::proof_exchange::ProofExchange;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, NodeRole};
 use crate::nodes::affiliation::{KnownPeers, cluster_secret};
@@ -89,6 +92,7 @@ pub(crate) struct NodeSurroundings<'a> {
     pub tokens: Range<usize>,
     /// Set for RocketMQ's master or slave.
     pub partners: Option<Arc<BrokerPartners>>,
+    pub passwords: Arc<PasswordChecker>,
     pub waker: Arc<Waker>,
 }
 
@@ -124,6 +128,7 @@ pub(crate) struct ClusterNode {
     outdone: Option<Reopening>,
     kept: KeptData,
     peer_requests: PeerRequests,
+    proofs: ProofExchange,
     pending: Vec<UnfinishedChange>,
     reported: MemberReport,
     report_due: Duration,
@@ -257,6 +262,7 @@ impl ClusterNode {
             outdone: None,
             kept: KeptData::find(&config.data_dir.0),
             peer_requests,
+            proofs: ProofExchange::new(around.passwords),
             pending: Vec::new(),
             reported: MemberReport {
                 version: env!("CARGO_PKG_VERSION").into(),
@@ -304,7 +310,7 @@ impl ClusterNode {
         }
         self.relays.read_at = boot;
         let mut refused: Vec<(u64, String)> = Vec::new();
-        let (mut greeted, mut log_ends) = (Vec::new(), Vec::new());
+        let (mut greeted, mut log_ends, mut about_proofs) = (Vec::new(), Vec::new(), Vec::new());
         links.work(boot, &mut |event| match event {
             LinkEvent::Frame { from, .. } if refused.iter().any(|(peer, _)| *peer == from) => {}
             LinkEvent::Frame { from, bytes } => {
@@ -312,6 +318,8 @@ impl ClusterNode {
                     HistoryCheck::decode_log_end(&bytes).filter(|_| self.history.is_some())
                 {
                     log_ends.push((from, last));
+                } else if ProofExchange::takes(&bytes) {
+                    about_proofs.push((from, bytes.into_owned()));
                 } else if let Err(error) = engine.receive(MemberNumber(from), bytes, boot) {
                     refused.push((from, error.to_string()));
                 }
@@ -385,6 +393,7 @@ impl ClusterNode {
                 Err(why) => refused.push((peer, why)),
             }
         }
+        proofs::exchange(&mut self.proofs, about_proofs, links, engine, boot);
         for (peer, why) in refused {
             links.refuse(peer, &why);
         }
