@@ -14,12 +14,13 @@ use crate::{process, program, releases};
 
 /// The release with machine version 3.
 const RELEASE_COMMIT: &str = "e13c1b2e";
-/// The last release with an earlier machine version than this program's, and that version.
-const PREVIOUS_COMMIT: &str = "b3e03e10";
-const PREVIOUS_VERSION: u32 = 4;
+/// The release with machine version 4.
+const FOURTH_COMMIT: &str = "b3e03e10";
+/// The machine versions of the last release and of this program.
+const LAST_VERSION: u32 = 5;
+const VERSION: u32 = 6;
 
 const HOLD: &str = "machine_version_max = 1\n";
-const REFUSAL: &str = "the log uses machine version 5, which this program lacks";
 
 pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
@@ -28,7 +29,9 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
     ClusterCase {
         is_long: true,
-        ..ClusterCase::new("upgrade of three nodes of b3e03e10", from_previous)
+        ..ClusterCase::new("upgrade of three nodes of b3e03e10", |trial| {
+            three_and_back(trial, FOURTH_COMMIT, 4)
+        })
     },
     ClusterCase {
         is_long: true,
@@ -41,12 +44,14 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
     ClusterCase {
         is_long: true,
-        ..ClusterCase::new("upgrade of three nodes of a68551c2", three_of_last_release)
+        ..ClusterCase::new("upgrade of three nodes of a68551c2", |trial| {
+            three_and_back(trial, releases::LAST, LAST_VERSION)
+        })
     },
     ClusterCase {
         is_long: true,
         ..ClusterCase::new("upgrade of a pair of b3e03e10", |trial| {
-            pair(trial, PREVIOUS_COMMIT)
+            pair(trial, FOURTH_COMMIT)
         })
     },
     ClusterCase {
@@ -75,8 +80,9 @@ fn from_held(trial: &mut ClusterTrial) -> Result<String, String> {
     wait_for_equal_digests(trial)
 }
 
-fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
-    let new = install_release(&mut trial.cluster, PREVIOUS_COMMIT)?;
+/// Upgrades from the release with this commit and machine version, and takes each way back that is open.
+fn three_and_back(trial: &mut ClusterTrial, commit: &str, version: u32) -> Result<String, String> {
+    let new = install_release(&mut trial.cluster, commit)?;
     let old = trial.cluster.nodes[0].binary.clone();
     trial.found_with_load()?;
     trial.cluster.make_leader(0)?;
@@ -86,8 +92,8 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
     let name = trial.cluster.nodes[0].name.clone();
     wait_for_obstacle(
         &mut trial.cluster,
-        PREVIOUS_VERSION,
-        &format!("{name} runs a program without machine version 5"),
+        version,
+        &format!("{name} runs a program without machine version {VERSION}"),
     )?;
     restart(trial, 2, Some(&old), "")?;
     lead(trial, 2)?;
@@ -95,9 +101,9 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
     copy_each_other(trial, &old, &new)?;
     lead(trial, 1)?;
     // With the setting, even the last node can go back.
-    let hold = format!("machine_version_max = {PREVIOUS_VERSION}\n");
+    let hold = format!("machine_version_max = {version}\n");
     restart(trial, 0, Some(&new), &hold)?;
-    wait_for_obstacle(&mut trial.cluster, PREVIOUS_VERSION, hold.trim_end())?;
+    wait_for_obstacle(&mut trial.cluster, version, hold.trim_end())?;
     restart(trial, 0, Some(&old), "")?;
     lead(trial, 0)?;
     restart(trial, 0, Some(&new), "")?;
@@ -180,22 +186,6 @@ fn two_of_release(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.cluster.nodes[0].stop()?;
     trial.wait_for_clients()?;
     Ok(String::new())
-}
-
-fn three_of_last_release(trial: &mut ClusterTrial) -> Result<String, String> {
-    let new = install_release(&mut trial.cluster, releases::LAST)?;
-    let old = trial.cluster.nodes[0].binary.clone();
-    trial.found_with_load()?;
-    trial.cluster.make_leader(0)?;
-    // Each program follows the other, and reads what the other has written.
-    for binary in [&new, &old] {
-        restart(trial, 2, Some(binary), "")?;
-        lead(trial, 2)?;
-    }
-    restart(trial, 1, Some(&new), "")?;
-    copy_each_other(trial, &old, &new)?;
-    restart(trial, 0, Some(&new), "")?;
-    wait_for_equal_digests(trial)
 }
 
 /// Node 2 copies the cluster with each program, while the other leads. Node 0 must be old, and node 1 new.
@@ -295,21 +285,22 @@ fn wait_for_obstacle(cluster: &mut TestCluster, version: u32, words: &str) -> Re
 }
 
 fn wait_for_equal_digests(trial: &mut ClusterTrial) -> Result<String, String> {
-    trial
-        .cluster
-        .wait("all have machine version 5 and equal digests", |cluster| {
+    trial.cluster.wait(
+        "all have the last machine version and equal digests",
+        |cluster| {
             cluster.nodes.iter().try_for_each(|node| {
                 let seen = SeenCluster::by(node)?;
                 let is_equal = |member: &serde_json::Value| {
-                    member["digest"] == "equal" && member["machine_version"] == 5
+                    member["digest"] == "equal" && member["machine_version"] == VERSION
                 };
-                let is_done = seen.0["machine_version"] == 5
+                let is_done = seen.0["machine_version"] == VERSION
                     && seen.0["upgrade_waits_for"] == serde_json::json!([])
                     && seen.0["counters"]["digests"].as_u64() >= Some(2)
                     && seen.members().iter().all(is_equal);
                 expect(is_done, &seen.0)
             })
-        })?;
+        },
+    )?;
     for node in &trial.cluster.nodes {
         let log = node.log();
         for words in ["the state of", "is malformed"] {
@@ -339,7 +330,8 @@ fn expect_refusal(
     let mut serve = Command::new("timeout");
     serve.arg("60").arg(old).args(["serve", "--config"]);
     let ended = process::output(&mut machine.inside(serve.arg(machine.dir.join("troika.toml"))));
-    let is_refused = ended.as_ref().is_err_and(|text| text.contains(REFUSAL));
+    let refusal = format!("the log uses machine version {VERSION}, which this program lacks");
+    let is_refused = ended.as_ref().is_err_and(|text| text.contains(&refusal));
     expect(
         is_refused,
         format!("the old program does not refuse: {ended:?}"),
