@@ -16,6 +16,7 @@ use declarations::rabbitmq::requester::{ChangeRequester, QueueRefusal};
 use declarations::rabbitmq::{queue_type, sharding};
 use declarations::resource::Resource;
 use gateway::access::Action;
+use jms::STOMP_SUBSCRIPTION;
 
 use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
 use crate::pending::AmqpContinuation;
@@ -237,6 +238,7 @@ impl AmqpConnection {
         }
         let mut spec = declaration.client_spec(self.session, scope.cx.names)?;
         spec.declared_by = self.client.user().map(|user| Arc::clone(user.id()));
+        spec.ends_with_lead = name.starts_with(STOMP_SUBSCRIPTION);
         let change = TopologyChange::DeclareQueue(spec);
         let what = AmqpContinuation::DeclareQueue {
             declaration: Box::new(declaration),

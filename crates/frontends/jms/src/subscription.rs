@@ -107,6 +107,7 @@ impl TopicSubscription {
     pub fn until_last_consumer(mut self) -> TopicSubscription {
         self.spec.durability = Durability::Volatile;
         self.spec.auto_delete = true;
+        self.spec.ends_with_lead = true;
         self.spec.options.idle_ms = Some(UNATTACHED_MS_MAX);
         self
     }

@@ -161,7 +161,7 @@ impl Node {
         creator: Option<Arc<str>>,
         cx: &mut BatchContext<'_>,
     ) {
-        let outlasts_lead = session.worker().is_some() && self.log_temporary(&mut change);
+        let outlasts_lead = self.log_temporary(session, &mut change);
         let is_temporary = is_temporary(self.planned.scope(namespace), &change);
         let replaced_user = match &*change {
             TopologyChange::SetUser(spec) => self.planned.user(&spec.name).cloned(),

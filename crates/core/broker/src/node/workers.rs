@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Node;
 use super::batch_context::BatchContext;
+use super::{MACHINE_VERSION_SIXTH, Node};
 use crate::event::{CommandAnswer, Event};
 use crate::id::{ConsumerId, Index, QueueId, ReactorId, SessionId, ShardId, Token};
 use crate::shard_state::WorkerFact;
@@ -179,12 +179,17 @@ impl Node {
         None
     }
 
-    /// Lets a declaration ask for the log if its queue would be volatile. Returns whether it does.
-    pub(super) fn log_temporary(&self, change: &mut TopologyChange) -> bool {
+    /// Lets a declaration ask for the log if its queue would be volatile, and the session of a worker may use it.
+    /// Returns whether it does.
+    pub(super) fn log_temporary(&self, session: SessionId, change: &mut TopologyChange) -> bool {
         let TopologyChange::DeclareQueue(spec) = change else {
             return false;
         };
-        spec.granted_durable = self.admits_workers() && self.planned.would_be_volatile(spec);
+        let is_private = std::mem::take(&mut spec.ends_with_lead) || spec.owner.is_some();
+        let is_shared = !is_private && self.planned.machine_version() >= MACHINE_VERSION_SIXTH;
+        spec.granted_durable = (session.worker().is_some() || is_shared)
+            && self.admits_workers()
+            && self.planned.would_be_volatile(spec);
         spec.granted_durable
     }
 

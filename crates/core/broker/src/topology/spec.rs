@@ -224,6 +224,9 @@ pub struct QueueSpec {
     /// The parameter whose [intake](ComponentParameter::intake) it is. Set when a change is planned.
     pub intake: Option<Arc<BookmarkOwner>>,
     /// Logged only for an intake: the first lead after that deletes it. Set when a change is planned.
+    ///
+    /// In a [`Command::Change`](crate::command_batch::Command::Change), it marks an auto-delete queue that only
+    /// sessions of this lead use. Such a queue stays volatile in a cluster.
     pub ends_with_lead: bool,
     /// The user whose client created it.
     pub declared_by: Option<Arc<str>>,

@@ -545,6 +545,7 @@ impl SimCore {
             let name = format!("volatile-{:x}", rng.next_u64());
             let declare = TopologyChange::DeclareQueue(QueueSpec {
                 auto_delete: true,
+                ends_with_lead: true,
                 ..QueueSpec::new(&*name, Durability::Volatile)
             });
             let bind = TopologyChange::Bind {
