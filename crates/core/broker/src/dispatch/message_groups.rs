@@ -184,6 +184,17 @@ impl MessageGroups {
         }
     }
 
+    /// The same for a message that an earlier lead has delivered.
+    pub fn restore_returning(&mut self, position: Position, key: MessageGroupKey) {
+        self.outstanding.insert(position, key);
+        self.returning(position);
+    }
+
+    /// The group of a message that is delivered but not settled.
+    pub fn group_of(&self, position: Position) -> Option<MessageGroupKey> {
+        self.outstanding.get(&position).copied()
+    }
+
     /// A delivered message is free again.
     pub fn returned(&mut self, position: Position, was_returning: bool) {
         let Some(key) = self.outstanding.remove(&position) else {

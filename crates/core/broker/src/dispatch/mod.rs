@@ -47,6 +47,7 @@ mod reads;
 mod ready_bytes;
 mod reports;
 mod restored;
+mod retry_delays;
 mod returned;
 mod rewinds;
 mod selection;
@@ -104,6 +105,8 @@ pub struct Dispatch {
     pub(crate) dismissals: Dismissals,
     /// Nothing is delivered, expires or is dropped, because sessions are being [restored].
     pub(crate) is_suspended: bool,
+    /// Whether the machine version lets the log have [retry delays](retry_delays).
+    pub(crate) logs_delays: bool,
     /// Queues that may have a message to deliver.
     dirty: VecDeque<QueueId>,
     /// Queues that have got a message together with many others: see [`visits`].
@@ -160,6 +163,7 @@ impl Dispatch {
             sessions: IdMap::default(),
             dismissals: Dismissals::default(),
             is_suspended: false,
+            logs_delays: true,
             dirty: VecDeque::new(),
             crowd: visits::Crowd::default(),
             spent: 0,

@@ -21,6 +21,7 @@ impl Dispatch {
             return;
         };
         held.positions.retain(|&position| {
+            state.end_delay(known, position);
             let is_free = known.is_live(position) && state.is_free(position);
             if is_free {
                 let lease = held.ack_timeout_ms.map_or(0, |timeout_ms| {

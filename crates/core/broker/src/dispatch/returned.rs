@@ -3,8 +3,8 @@
 //! A returned message keeps its position, and only memory has the order of the returns. Their counts are facts in the
 //! log, but no client waits for their sync.
 //!
-//! Caveats: after a restart, returned messages are in their places, and their delays have ended. Consumers with
-//! filters, and queues with message groups, take them in the order of their positions.
+//! Caveats: after a restart, returned messages are in their places. Consumers with filters, and queues with message
+//! groups, take them in the order of their positions.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeFrom};

@@ -88,11 +88,10 @@ impl Dispatch {
                 let delay_ms = annotated
                     .delay_ms
                     .filter(|_| known.return_rules().is_some());
-                let mut held = positions.to_vec();
-                held.retain(|at| self.is_held_by(session, queue, *at, shard_state));
+                let first = self.pending_facts.facts.len();
                 self.settle(session, queue, positions, &annotated.outcome, shard_state);
                 if let Some(delay_ms) = delay_ms {
-                    self.replace_delay(queue, &held, delay_ms);
+                    self.replace_delays(first, delay_ms);
                 }
             }
             DeliveryOutcome::Expired => {
@@ -112,20 +111,6 @@ impl Dispatch {
                         self.remove(queue, *position, reason, shard_state);
                     }
                 }
-            }
-        }
-    }
-
-    /// Sets the delay of those messages whose return is being logged.
-    fn replace_delay(&mut self, queue: QueueId, positions: &[Position], new_ms: u64) {
-        let Some(state) = self.queues.get_mut(&queue) else {
-            return;
-        };
-        for position in positions {
-            if let Some(OutstandingState::Returning { delay_ms }) =
-                state.outstanding.get_mut(position)
-            {
-                *delay_ms = new_ms;
             }
         }
     }
@@ -258,7 +243,7 @@ impl Dispatch {
         }
         let has_failed = counts.attempts > known.release_counts(position).attempts;
         let delay_ms = rules.map_or(0, |rules| rules.delay_ms(has_failed, counts));
-        state.set_outstanding(position, Some(OutstandingState::Returning { delay_ms }));
+        let wait = state.begin_return(position, delay_ms);
         if let Some(groups) = &mut state.message_groups {
             groups.returning(position);
         }
@@ -266,6 +251,7 @@ impl Dispatch {
             queue,
             position,
             counts,
+            wait: wait.filter(|_| self.logs_delays),
         });
     }
 
@@ -385,24 +371,6 @@ impl Dispatch {
     pub fn has_pending_release(&self, queue: QueueId) -> bool {
         let state = self.queues.get(&queue);
         state.is_some_and(|state| state.outstanding.values().any(|out| out.is_returning()))
-    }
-
-    /// A counted release was logged.
-    pub fn returned(&mut self, queue: QueueId, position: Position, shard_state: &ShardState) {
-        if let Some((state, known)) = Self::queue(&mut self.queues, queue, shard_state)
-            && let Some(OutstandingState::Returning { delay_ms }) =
-                state.outstanding.get(&position).copied()
-        {
-            if delay_ms == 0 {
-                state.requeue(known, position, true);
-            } else {
-                let body_size = u32::try_from(known.body_size(position)).unwrap_or(u32::MAX);
-                state.set_outstanding(position, Some(OutstandingState::Delayed { body_size }));
-                let at = shard_state.time().plus(delay_ms);
-                state.delayed.insert((at, position));
-            }
-        }
-        self.mark_dirty(queue, shard_state);
     }
 
     /// The serial number of the last removal.

@@ -119,6 +119,7 @@ impl Node {
         let Shard {
             state, dispatch, ..
         } = &mut self.shards[ShardId::LOG];
+        dispatch.restore_delays(state, now);
         for id in state.refusing_queues() {
             dispatch.configured(id, state);
         }
@@ -150,6 +151,7 @@ impl Node {
         next.set_retention(self.retention.retention);
         next.recorder = std::mem::take(&mut self.recorder);
         next.disk_full = self.disk_full;
+        next.set_machine_version(self.visible.machine_version());
         next.watched = self.watched.take();
         // A copy would keep every object that changes while the node follows.
         next.planned = next.visible.emptied();

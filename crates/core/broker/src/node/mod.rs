@@ -382,6 +382,7 @@ impl Node {
     pub fn set_machine_version(&mut self, version: u32) {
         self.planned.set_machine_version(version);
         self.visible.set_machine_version(version);
+        self.shards[ShardId::LOG].dispatch.logs_delays = version >= MACHINE_VERSION_SIXTH;
     }
 
     /// All log entries up to this one are durable. In a cluster they are committed, too.

@@ -257,11 +257,13 @@ impl ShardState {
                 queue,
                 position,
                 counts,
+                wait,
             } => {
                 let Some(state) = self.queues.get_mut(queue) else {
                     return;
                 };
-                if state.count_releases(*position, *counts) {
+                let retry = wait.map(|wait| wait.after(self.time));
+                if state.count_releases(*position, *counts, retry) {
                     applied.returned.push((*queue, *position));
                 }
             }

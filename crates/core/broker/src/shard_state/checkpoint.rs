@@ -41,6 +41,8 @@ const REPLAYS: u8 = 16;
 /// From machine version 5 on. It also keeps older programs from reading short pages of partitions and streams.
 const STORE_TIMES: u8 = 17;
 const WORKERS: u8 = 18;
+/// From machine version 6 on.
+const RETRY_TIMES: u8 = 19;
 
 impl RetainedSets {
     /// The last section.
@@ -237,6 +239,10 @@ impl ShardState {
             out.put_u8(WORKERS);
             self.workers.encode(out);
         }
+        if self.retry_times().next().is_some() {
+            out.put_u8(RETRY_TIMES);
+            self.encode_retry_times(out);
+        }
     }
 
     fn encode_releases(&self, out: &mut Vec<u8>) {
@@ -392,6 +398,7 @@ impl ShardState {
                     state.store_times = StoreTimes::decode(reader, (state.applied, state.time))?;
                 }
                 WORKERS => state.workers = WorkerTable::decode(reader)?,
+                RETRY_TIMES => state.decode_retry_times(reader)?,
                 RETAINED => state.retained = RetainedTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::{
     Bucket, HolderKey, LeaseChange, PreparedBranch, QueueHistoryFact, RecallMark, ReleaseCounts,
-    RetainedFact, WorkerFact,
+    RetainedFact, RetryWait, WorkerFact,
 };
 use crate::bookmark::BookmarkChange;
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
@@ -33,6 +33,7 @@ pub enum Fact {
         queue: QueueId,
         position: Position,
         counts: ReleaseCounts,
+        wait: Option<RetryWait>,
     },
     /// A consumer has replaced the annotations of a message. No effect unless it is live.
     Annotated {

@@ -10,7 +10,7 @@ use std::ops::Range;
 use super::backlog_expiry::BacklogExpiry;
 use super::options::EnforcedOptions;
 use super::owner_table::ChangeMark;
-use super::{EntryLookup, IndexMeasurement, IndexPages, ReleaseCounts};
+use super::{EntryLookup, IndexMeasurement, IndexPages, ReleaseCounts, RetryTime};
 use crate::band::{Band, PerBand};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
@@ -27,7 +27,7 @@ pub struct QueueState {
     /// Visible to the parts of the shard state that store, walk and rebuild pages of any owner.
     pub(super) pages: PerBand<IndexPages>,
     /// Counted releases of live positions.
-    release_counts: BTreeMap<Position, ReleaseCounts>,
+    release_counts: BTreeMap<Position, Releases>,
     /// Positions that may have been delivered.
     marked: PositionSet,
     /// Only while the queue has messages of an intake that has ended.
@@ -41,6 +41,14 @@ pub struct QueueState {
     pub(super) change_mark: ChangeMark,
 }
 
+/// What the returns of a message have left.
+#[derive(Default)]
+struct Releases {
+    counts: ReleaseCounts,
+    /// Only if the last one had a delay.
+    retry: Option<RetryTime>,
+}
+
 impl QueueState {
     /// The number of live messages.
     pub fn message_count(&self) -> u64 {
@@ -50,7 +58,7 @@ impl QueueState {
     /// What it needs beyond an empty queue. The nodes of a map are about half full.
     pub(super) fn memory_bytes(&self) -> u64 {
         let lower_bands = self.pages.iter().skip(1).count() * size_of::<IndexPages>();
-        let releases = 2 * self.release_counts.len() * size_of::<(Position, ReleaseCounts)>();
+        let releases = 2 * self.release_counts.len() * size_of::<(Position, Releases)>();
         (lower_bands + releases) as u64
             + self
                 .pages
@@ -167,10 +175,24 @@ impl QueueState {
     }
 
     pub fn release_counts(&self, position: Position) -> ReleaseCounts {
-        self.release_counts
-            .get(&position)
-            .copied()
-            .unwrap_or_default()
+        let releases = self.release_counts.get(&position);
+        releases.map(|it| it.counts).unwrap_or_default()
+    }
+
+    /// When the message was due after its last return, if that had a delay.
+    pub(crate) fn retry_time(&self, position: Position) -> Option<RetryTime> {
+        self.release_counts.get(&position)?.retry
+    }
+
+    pub(super) fn retry_times(&self) -> impl Iterator<Item = (Position, RetryTime)> + '_ {
+        let all = self.release_counts.iter();
+        all.filter_map(|(position, it)| Some((*position, it.retry?)))
+    }
+
+    /// False if the message has no counted release.
+    pub(super) fn restore_retry_time(&mut self, position: Position, time: RetryTime) -> bool {
+        let releases = self.release_counts.get_mut(&position);
+        releases.map(|it| it.retry = Some(time)).is_some()
     }
 
     /// Positions that may have been delivered. Only messages at these positions may be delivered.
@@ -242,7 +264,7 @@ impl QueueState {
     /// The messages of which all releases are counted, with their numbers.
     pub(super) fn all_releases(&self) -> impl Iterator<Item = (Position, u32)> + '_ {
         let counts = self.release_counts.iter();
-        let counts = counts.map(|(position, counts)| (*position, counts.releases));
+        let counts = counts.map(|(position, it)| (*position, it.counts.releases));
         counts.filter(|(_, releases)| *releases > 0)
     }
 
@@ -250,12 +272,17 @@ impl QueueState {
     pub(super) fn releases_down_from(
         &self,
         last: Position,
-    ) -> impl Iterator<Item = (&Position, &ReleaseCounts)> {
-        self.release_counts.range(..=last).rev()
+    ) -> impl Iterator<Item = (Position, ReleaseCounts, Option<RetryTime>)> {
+        let all = self.release_counts.range(..=last).rev();
+        all.map(|(position, it)| (*position, it.counts, it.retry))
     }
 
     pub(super) fn restore_releases(&mut self, position: Position, releases: u32) {
-        self.release_counts.entry(position).or_default().releases = releases;
+        self.release_counts
+            .entry(position)
+            .or_default()
+            .counts
+            .releases = releases;
     }
 
     /// Settles all live messages in a range and returns their number.
@@ -269,10 +296,16 @@ impl QueueState {
     }
 
     /// Sets the counted releases of a message; false if it is not live.
-    pub(super) fn count_releases(&mut self, position: Position, counts: ReleaseCounts) -> bool {
+    pub(super) fn count_releases(
+        &mut self,
+        position: Position,
+        counts: ReleaseCounts,
+        retry: Option<RetryTime>,
+    ) -> bool {
         let is_live = self.is_live(position);
         if is_live {
-            self.release_counts.insert(position, counts);
+            self.release_counts
+                .insert(position, Releases { counts, retry });
         }
         is_live
     }
@@ -301,7 +334,7 @@ impl QueueState {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         self.pages.first().encode(out);
         out.put_number(self.release_counts.len() as u64);
-        for (position, counts) in &self.release_counts {
+        for (position, Releases { counts, .. }) in &self.release_counts {
             out.put_number(position.0);
             out.put_number(u64::from(counts.attempts));
         }
@@ -315,7 +348,7 @@ impl QueueState {
             pages.encode_positions(out);
         }
         out.put_number(self.release_counts.len() as u64);
-        for (position, counts) in &self.release_counts {
+        for (position, Releases { counts, .. }) in &self.release_counts {
             out.put_number(position.0);
             out.put_number(u64::from(counts.attempts));
             out.put_number(u64::from(counts.releases));
@@ -332,7 +365,13 @@ impl QueueState {
                 attempts: reader.u32()?,
                 releases: 0,
             };
-            release_counts.insert(position, counts);
+            release_counts.insert(
+                position,
+                Releases {
+                    counts,
+                    retry: None,
+                },
+            );
         }
         let marked = PositionSet::decode(reader)?;
         Ok(QueueState {

@@ -185,10 +185,13 @@ fn slice_messages(queue: &QueueState, from: SliceKey, out: &mut SliceWriter) -> 
         out.positions([id, QUEUE_MESSAGES], live)?;
     }
     let mut releases = queue.releases_down_from(last(QUEUE_RELEASES));
-    releases.try_for_each(|(position, counts)| {
+    releases.try_for_each(|(position, counts, retry)| {
         out.item([id, QUEUE_RELEASES, position.0], |out| {
             out.put_number(counts.attempts.into());
             out.put_number(counts.releases.into());
+            if let Some(time) = retry {
+                time.encode(out);
+            }
         })
     })
 }

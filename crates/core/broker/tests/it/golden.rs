@@ -190,6 +190,7 @@ pub fn log_entries() -> Vec<(Vec<MessageHead>, Vec<Fact>)> {
                         attempts: 3,
                         releases: 0,
                     },
+                    wait: None,
                 },
                 Fact::Marked {
                     queue: JOBS,

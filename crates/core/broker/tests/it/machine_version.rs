@@ -14,12 +14,13 @@ use broker::deduplication_key::{DeduplicationKey, KeyInQueue};
 use broker::event::PageSlot;
 use broker::id::{ConsumerGroupId, Durability, Index, Millis, NamespaceId, Position, QueueId};
 use broker::index_entry::{EntryFlags, IndexEntry};
+use broker::message_group::MessageGroupKey;
 use broker::node::{MACHINE_VERSION, Node, StateDigest, StateSlice};
 use broker::position_set::PositionSet;
 use broker::properties::Value;
 use broker::shard_state::{
-    Bucket, Fact, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts, SettleReason,
-    TransactionDecision,
+    Bucket, Fact, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts, RetryWait,
+    SettleReason, TransactionDecision,
 };
 use broker::topology::{
     ComponentParameter, DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec,
@@ -37,7 +38,7 @@ const RECORDED: [&str; MACHINE_VERSION as usize] = [
     "78a7ace23f41f7aa255d73b63929ccdb92e1b87e0d9f2680ca4e74ef34f98a0a",
     "78a7ace23f41f7aa255d73b63929ccdb92e1b87e0d9f2680ca4e74ef34f98a0a",
     "78a7ace23f41f7aa255d73b63929ccdb92e1b87e0d9f2680ca4e74ef34f98a0a",
-    "78a7ace23f41f7aa255d73b63929ccdb92e1b87e0d9f2680ca4e74ef34f98a0a",
+    "ce24315c0596174bc2ab119a1dff680cca40890d1a6eeb152f8c98ec4d7bca5e",
 ];
 /// The number of slices of version 2's log, and the sum of their hashes, for each of [`SLICE_SIZES`].
 const SLICED: [(usize, u128); 3] = [
@@ -182,6 +183,7 @@ fn log_entries() -> Vec<EntryParts> {
                 attempts: 1,
                 releases: 2,
             },
+            wait: None,
         },
         Fact::Rescheduled {
             bucket: Bucket::of(now.plus(1 << 12), now),
@@ -219,7 +221,23 @@ fn log_entries() -> Vec<EntryParts> {
     let declared = queue(QueueId(30), QueueType::Classic, options);
     log.push((vec![], vec![Fact::Topology(declared)]));
     log.extend(branch_entries(log.len() as u64 + 1));
+    // Version 6.
+    let delays = vec![delayed(100, 600_000, None), delayed(101, 1, Some(7))];
+    log.push((vec![], delays));
     log
+}
+
+fn delayed(position: u64, delay_ms: u64, group: Option<u64>) -> Fact {
+    let group = group.map(MessageGroupKey);
+    Fact::Returned {
+        queue: JOBS,
+        position: Position(position),
+        counts: ReleaseCounts {
+            attempts: 1,
+            releases: 1,
+        },
+        wait: Some(RetryWait { delay_ms, group }),
+    }
 }
 
 fn branched(transaction: u64, acknowledged: u64) -> Fact {
@@ -589,6 +607,9 @@ fn each_part_of_the_state_changes_the_digest() {
     expect_different(other_key(20), &other_key(21));
     let other_position = |position| after((vec![], vec![settled(JOBS, position)]));
     expect_different(other_position(100), &other_position(101));
+    let other_wait = |delay_ms, group| after((vec![], vec![delayed(100, delay_ms, group)]));
+    expect_different(other_wait(5, None), &other_wait(6, None));
+    expect_different(other_wait(5, Some(1)), &other_wait(5, Some(2)));
     let other_acknowledged = |position| after((vec![], vec![branched(99, position)]));
     expect_different(other_acknowledged(100), &other_acknowledged(101));
     for fact in [
@@ -603,6 +624,7 @@ fn each_part_of_the_state_changes_the_digest() {
                 attempts: 3,
                 releases: 1,
             },
+            wait: None,
         },
         Fact::Cursor {
             group: ConsumerGroupId(1),

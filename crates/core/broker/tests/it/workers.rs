@@ -1,12 +1,13 @@
 //! What a node does for workers whose sessions outlast a lead. The simulation has the elections themselves.
 
 use broker::command_batch::{
-    AckMode, Command, CommandBatch, ConsumerOptions, Credit, Destination, Exclusivity, StreamStart,
+    AckMode, Command, CommandBatch, ConsumerOptions, Credit, DeliveryOutcome, Destination,
+    Exclusivity, Positions, StreamStart,
 };
 use broker::event::{CommandAnswer, Event};
 use broker::id::{ConsumerId, Durability, Position, QueueId, ReactorId, SessionId, ShardId, Token};
 use broker::record::{Envelope, Language};
-use broker::topology::{Overflow, QueueSpec, QueueType, TopologyChange};
+use broker::topology::{DelayedReturns, Overflow, QueueSpec, QueueType, TopologyChange};
 use broker::workers::{HeldDeliveries, PublishNotes, PublishNumbers, Unstored, WorkerCommand};
 
 use super::test_node::{TestNode, queue};
@@ -238,4 +239,71 @@ fn a_cluster_with_older_members_admits_no_workers() {
     test.node.begin_lead(test.now);
     test.fill_queue(CARRIED, exclusive("own", CARRIED), 1, "m");
     assert!(!test.node.admits_workers() && test.entries.is_empty());
+}
+
+fn auto_delete(name: &str) -> QueueSpec {
+    QueueSpec {
+        auto_delete: true,
+        ..QueueSpec::new(name, Durability::Volatile)
+    }
+}
+
+/// A worker's session may publish to it without any command that names it.
+#[test]
+fn the_auto_delete_queue_of_another_session_stays_until_its_consumers_are_gone() {
+    let mut test = with_worker();
+    let unused = test.fill_queue(CARRIED, auto_delete("unused"), 2, "m");
+    let private = QueueSpec {
+        ends_with_lead: true,
+        ..auto_delete("private")
+    };
+    let private = test.fill_queue(CARRIED, private, 2, "m");
+    assert_eq!(private.shard(), ShardId::VOLATILE);
+    let consumed = test.fill_queue(CARRIED, auto_delete("consumed"), 2, "m");
+    test.attach(CARRIED, ConsumerId(1), consumed, AckMode::Manual);
+    test.run();
+    test.tick(100);
+    for _ in 0..2 {
+        test.change_lead();
+        resume(&mut test);
+        assert_eq!(names(&test), ["unused"]);
+        assert_eq!(ready_and_unsettled(&test, unused), (2, 0));
+    }
+    test.compare_with_replay();
+    test.node.set_machine_version(5);
+    let earlier = test.fill_queue(CARRIED, auto_delete("earlier"), 0, "");
+    assert_eq!(earlier.shard(), ShardId::VOLATILE);
+}
+
+/// The last lead has delivered it again, by a clock that was ahead.
+#[test]
+fn a_claim_ends_a_retry_delay() {
+    let mut test = with_worker();
+    let mut spec = queue("q");
+    let returns = &mut spec.options.returns;
+    (returns.first, returns.delay.min_ms) = (true, Some(5_000));
+    returns.delay.returns = Some(DelayedReturns::All);
+    let queue = test.fill_queue(SERVED, spec, 2, "m");
+    test.attach(SERVED, ConsumerId(1), queue, AckMode::Manual);
+    test.run();
+    let settle = Command::Settle {
+        queue,
+        positions: Positions::Many(vec![Position(0), Position(1)]),
+        outcome: DeliveryOutcome::Release,
+    };
+    test.commands.push(SERVED, settle);
+    test.run();
+    test.tick(100);
+    test.change_lead();
+    let held = HeldDeliveries {
+        queue,
+        consumer: ConsumerId(1),
+        ack_timeout_ms: None,
+        positions: vec![Position(1)],
+    };
+    test.commands.push(SERVED, WorkerCommand::Hold(held).into());
+    resume(&mut test);
+    assert_eq!(ready_and_unsettled(&test, queue), (0, 1));
+    test.tick(5_000);
+    assert_eq!(ready_and_unsettled(&test, queue), (1, 1));
 }

@@ -14,7 +14,7 @@ use crate::queue_bookmarks::QueueBookmarkChange;
 use crate::record::MESSAGE_VERSION;
 use crate::shard_state::{
     Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, QueueHistoryFact, RecallMark,
-    ReleaseCounts, RetainedFact, WorkerFact, pages,
+    ReleaseCounts, RetainedFact, RetryWait, WorkerFact, pages,
 };
 use crate::topology::TopologyFact;
 
@@ -51,6 +51,8 @@ const QUEUE_HISTORY: u8 = 65;
 /// From machine version 5 on.
 const KEYS_KEPT: u8 = 66;
 const WORKER: u8 = 67;
+/// From machine version 6 on. With the number of all releases, and the wait.
+const RETURNED_DELAYED: u8 = 68;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -70,16 +72,22 @@ impl Fact {
                 queue,
                 position,
                 counts: ReleaseCounts { attempts, releases },
+                wait,
             } => {
-                out.put_u8(match releases {
-                    0 => RETURNED,
-                    _ => RETURNED_COUNTED,
-                });
+                let tag = match (releases, wait) {
+                    (_, Some(_)) => RETURNED_DELAYED,
+                    (0, None) => RETURNED,
+                    (_, None) => RETURNED_COUNTED,
+                };
+                out.put_u8(tag);
                 out.put_number(queue.0);
                 out.put_number(position.0);
                 out.put_number(u64::from(*attempts));
-                if *releases > 0 {
+                if tag != RETURNED {
                     out.put_number(u64::from(*releases));
+                }
+                if let Some(wait) = wait {
+                    wait.encode(out);
                 }
             }
             Fact::Annotated {
@@ -243,7 +251,7 @@ impl Fact {
                     reason,
                 }
             }
-            tag @ (RETURNED | RETURNED_COUNTED) => Fact::Returned {
+            tag @ (RETURNED | RETURNED_COUNTED | RETURNED_DELAYED) => Fact::Returned {
                 queue: QueueId::decode(reader)?,
                 position: Position(reader.number()?),
                 counts: ReleaseCounts {
@@ -253,6 +261,9 @@ impl Fact {
                         _ => reader.u32()?,
                     },
                 },
+                wait: (tag == RETURNED_DELAYED)
+                    .then(|| RetryWait::decode(reader))
+                    .transpose()?,
             },
             ANNOTATED => Fact::Annotated {
                 queue: QueueId::decode(reader)?,

@@ -44,6 +44,7 @@ fn facts_keep_their_bytes() {
                     attempts: 2,
                     releases: 0,
                 },
+                wait: None,
             },
             "02ac020102",
         ),
@@ -55,8 +56,24 @@ fn facts_keep_their_bytes() {
                     attempts: 2,
                     releases: 3,
                 },
+                wait: None,
             },
             "32ac02010203",
+        ),
+        (
+            Fact::Returned {
+                queue,
+                position: Position(1),
+                counts: ReleaseCounts {
+                    attempts: 2,
+                    releases: 3,
+                },
+                wait: Some(RetryWait {
+                    delay_ms: 1000,
+                    group: Some(crate::message_group::MessageGroupKey(9)),
+                }),
+            },
+            "44ac02010203e8070109",
         ),
         (
             Fact::Annotated {
