@@ -136,6 +136,11 @@ impl TestedServer {
         self
     }
 
+    /// Further clients connect to this one of [`TestedServer::nodes`].
+    pub fn enter_at(&mut self, node: usize) {
+        self.entry = node;
+    }
+
     /// Stops the leader, and starts it again with its data, at other ports. In a cluster, another node then leads.
     pub fn restart(&mut self) {
         self.nodes[0].restart();

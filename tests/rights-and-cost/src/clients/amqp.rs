@@ -1,5 +1,7 @@
 //! AMQP 0-9-1.
 
+pub mod speaker;
+
 use std::collections::BTreeSet;
 
 use amqp::client::{self, AmqpClient, AmqpClientOptions, PERSISTENT, PLAIN};
@@ -306,6 +308,8 @@ impl RandomClient for AmqpActor {
                     let is_closed = matches!(method, Method::ChannelClose { .. });
                     if is_closed {
                         encode::method(out, *channel, &Method::ChannelCloseOk);
+                    }
+                    if is_closed || matches!(method, Method::ChannelCloseOk) {
                         self.open_channels.remove(&channel.0);
                         self.unsettled.retain(|(number, _)| *number != channel.0);
                     }

@@ -3,6 +3,7 @@
 #[allow(dead_code)]
 #[path = "../../../../crates/troika/tests/operator/grpc/client.rs"]
 mod caller;
+mod speaker;
 
 use grpc::proto::{self, Resource, Status, code, message_type};
 use prost::Message;
@@ -19,7 +20,8 @@ const DATE: &str = "20260101T000000Z";
 const SIGNATURE: &str = "3198B69F49B3C84AE395AD7BD6C42754111F3074";
 const INVISIBLE_MS: i64 = 36_000_000;
 
-pub struct GrpcActor(GrpcCaller<RecordedWire>);
+/// With the receipts that a [`Speaker`](crate::ways::Speaker) has not acknowledged.
+pub struct GrpcActor(GrpcCaller<RecordedWire>, Vec<String>);
 
 fn named(name: &str) -> Option<Resource> {
     Some(Resource::named(name))
@@ -57,7 +59,7 @@ impl GrpcActor {
             ("authorization", authorization),
             ("x-mq-date-time", DATE.into()),
         ];
-        let mut actor = GrpcActor(caller);
+        let mut actor = GrpcActor(caller, Vec::new());
         // The answer shows that the translation has the connection.
         actor.ask("Heartbeat", &());
         actor

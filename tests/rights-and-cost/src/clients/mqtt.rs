@@ -1,5 +1,7 @@
 //! MQTT 3.1.1 and 5. Users share client ids, so they resume, discard and take over each other's sessions.
 
+pub mod speaker;
+
 use mqtt::{
     MqttClient, MqttConnect, MqttNotice, MqttPacket, MqttProperties, MqttProperty, MqttPublish,
     MqttReason, MqttSubscriptionOptions, MqttVersion, MqttWill, Qos,

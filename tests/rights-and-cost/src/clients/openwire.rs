@@ -1,5 +1,7 @@
 //! OpenWire.
 
+pub mod speaker;
+
 use openwire::client::OpenwireClient;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{

@@ -1,5 +1,7 @@
 //! RocketMQ's remoting.
 
+mod speaker;
+
 use std::collections::BTreeMap;
 
 use remoting::client::RemotingClient;
@@ -90,6 +92,8 @@ pub struct RemotingActor {
     user: String,
     id: String,
     answer: RemotingAnswer,
+    /// The offsets that a [`Speaker`](crate::ways::Speaker) has read.
+    pulled: std::ops::Range<usize>,
 }
 
 fn fields_about<'a>(
@@ -121,6 +125,7 @@ impl RemotingActor {
             user: user.into(),
             id: id.into(),
             answer: RemotingAnswer::default(),
+            pulled: 0..0,
         }
     }
 

@@ -1,5 +1,7 @@
 //! STOMP in ActiveMQ's dialect, and over WebSocket in RabbitMQ's.
 
+mod speaker;
+
 use super::openwire::{LONG_DELAY, SHORT_DELAY};
 use super::{RandomClient, RecordedWire};
 use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, RightTo, TOPICS};
@@ -61,16 +63,19 @@ impl StompActor {
     }
 
     pub fn ask(&mut self, command: &str, headers: &[(&str, &str)], body: &str) -> bool {
+        let receipt = (command != "CONNECT").then_some(("receipt", "r"));
+        self.answer = None;
+        self.tell(command, &[headers, receipt.as_slice()].concat(), body);
+        self.wait(|actor| actor.answer.is_some());
+        self.answer == Some(true)
+    }
+
+    fn tell(&mut self, command: &str, headers: &[(&str, &str)], body: &str) {
         let mut frame = format!("{command}\n");
         for (name, value) in headers {
             frame += &format!("{name}:{}\n", value.replace(':', "\\c"));
         }
-        let receipt = if command == "CONNECT" {
-            ""
-        } else {
-            "receipt:r\n"
-        };
-        let mut frame = format!("{frame}{receipt}\n{body}\0").into_bytes();
+        let mut frame = format!("{frame}\n{body}\0").into_bytes();
         if self.is_rabbitmq {
             // A binary frame whose mask changes nothing.
             let length = match frame.len() {
@@ -80,10 +85,7 @@ impl StompActor {
             };
             frame = [&[0x82][..], &length, &[0; 4], &frame].concat();
         }
-        self.answer = None;
         self.wire.send(&frame);
-        self.wait(|actor| actor.answer.is_some());
-        self.answer == Some(true)
     }
 
     /// A destination, and the objects that it means for a sender or a subscriber.

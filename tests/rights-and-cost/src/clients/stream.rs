@@ -1,5 +1,7 @@
 //! RabbitMQ's stream protocol. All users have the same names for their publishers, offsets and groups.
 
+pub mod speaker;
+
 use std::collections::BTreeMap;
 
 use stream::{
@@ -21,6 +23,11 @@ pub struct StreamActor {
     client: StreamClient,
     vhost: &'static str,
     answer: Option<StreamCode>,
+    /// The correlation ids of a request that must be answered, and of the last response.
+    awaited: u32,
+    answered: u32,
+    /// The last sequence or offset that was queried.
+    number: u64,
     /// Some may have ended with their streams.
     publishers: BTreeMap<u8, String>,
     subscriptions: Vec<u8>,
@@ -39,6 +46,9 @@ impl StreamActor {
             }),
             vhost,
             answer: None,
+            awaited: 0,
+            answered: 0,
+            number: 0,
             publishers: BTreeMap::new(),
             subscriptions: Vec::new(),
             delivered: 0,
@@ -283,7 +293,16 @@ impl RandomClient for StreamActor {
                 StreamFrame::Response(_, StreamResponse::Metadata { streams, .. }) => {
                     self.answer = streams.iter().next().map(|it| it.code);
                 }
-                StreamFrame::Response(_, response) => self.answer = Some(response.code()),
+                StreamFrame::Response(id, response) => {
+                    (self.answered, self.answer) = (id, Some(response.code()));
+                    if let StreamResponse::QueryOffset { offset: number, .. }
+                    | StreamResponse::QueryPublisherSequence {
+                        sequence: number, ..
+                    } = response
+                    {
+                        self.number = number;
+                    }
+                }
                 StreamFrame::PublishConfirm { .. } => self.answer = Some(StreamCode::OK),
                 StreamFrame::PublishError { errors, .. } => {
                     self.answer = errors.iter().next().map(|(_, code)| code);

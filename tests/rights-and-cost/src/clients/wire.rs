@@ -55,6 +55,29 @@ impl RecordedWire {
         self.is_closed = true;
     }
 
+    pub fn half_close(&mut self) {
+        // Fails if the server has reset it.
+        let _ = self.socket.shutdown(Shutdown::Write);
+    }
+
+    pub fn reset_at_drop(&mut self) {
+        // Some systems refuse that if the server has reset it.
+        let _ = rustix::net::sockopt::set_socket_linger(&self.socket, Some(Duration::ZERO));
+    }
+
+    /// Until [`RecordedWire::end_burst`], all bytes are withheld, and the client waits for no answer.
+    pub fn begin_burst(&mut self) {
+        self.sendable_bytes = 0;
+    }
+
+    /// Sends the withheld bytes in one write.
+    pub fn end_burst(&mut self) {
+        (self.sendable_bytes, self.is_closed) = (usize::MAX, false);
+        let burst = std::mem::take(&mut self.withheld);
+        self.sent.truncate(self.sent.len() - burst.len());
+        self.send(&burst);
+    }
+
     pub fn send(&mut self, bytes: &[u8]) {
         self.set_blocking(true);
         self.sent.extend_from_slice(bytes);

@@ -76,7 +76,12 @@ impl Amqp10Actor {
         })
     }
 
-    fn request_with(&mut self, method: &str, path: &str, fields: &[(&str, Value<'_>)]) -> bool {
+    pub(super) fn request_with(
+        &mut self,
+        method: &str,
+        path: &str,
+        fields: &[(&str, Value<'_>)],
+    ) -> bool {
         let entries = Vec::from_iter(
             fields
                 .iter()

@@ -4,6 +4,7 @@ mod addresses;
 mod management;
 mod receiving;
 mod sending;
+pub mod speaker;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,12 +48,23 @@ pub struct Amqp10Actor {
 
 impl Amqp10Actor {
     pub fn open(server: &TestedServer, user: &str, vhost: &'static str, id: &str) -> Amqp10Actor {
+        Amqp10Actor::open_desiring(server, user, vhost, id, &[])
+    }
+
+    fn open_desiring(
+        server: &TestedServer,
+        user: &str,
+        vhost: &'static str,
+        id: &str,
+        capabilities: &[&str],
+    ) -> Amqp10Actor {
         let options = Amqp10ClientOptions {
             credentials: Amqp10Credentials::Plain {
                 user: user.into(),
                 password: PASSWORD.into(),
             },
             container_id: id.into(),
+            desired_capabilities: capabilities.iter().copied().map(String::from).collect(),
             hostname: Some(format!("vhost:{vhost}")),
             ..Amqp10ClientOptions::default()
         };
