@@ -11,6 +11,7 @@ use declarations::rabbitmq::sharding;
 use declarations::resource::Resource;
 use gateway::access::Action;
 use gateway::guard::Rehearsal;
+use gateway::predecessors::Succession;
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope};
 use crate::consuming::consumed;
@@ -78,7 +79,14 @@ impl AmqpConnection {
         event: AmqpEvent<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Option<Box<UndecidedEvent>> {
-        if self.client.rights().is_asked() && self.event_must_wait(&event, scope) {
+        let is_login = matches!(
+            event,
+            AmqpEvent::Method {
+                method: Method::ConnectionOpen { .. },
+                ..
+            }
+        );
+        if (is_login || self.client.rights().is_asked()) && self.event_must_wait(&event, scope) {
             return UndecidedEvent::of(&event);
         }
         self.handle(event, scope);
@@ -102,7 +110,14 @@ impl AmqpConnection {
                 Some(user),
             ) if self.phase() == AmqpConnectionPhase::Opening => {
                 let namespace = scope.cx.topology.namespace(vhost);
-                (scope.cx).must_wait_to_enter(self.session, user, namespace, None)
+                let (cx, session) = (&mut *scope.cx, self.session);
+                cx.must_wait_to_enter(session, user, namespace, None)
+                    || cx.must_wait_for_predecessors(
+                        session,
+                        user,
+                        namespace,
+                        Succession::Names(None),
+                    )
             }
             (AmqpEvent::Method { channel, method }, _) => {
                 self.method_must_wait(channel.0, method, scope)

@@ -82,13 +82,22 @@ impl ClientDirectory {
 
     /// What a new connection of this user would take the place of.
     pub fn replaced_by(&self, client: &MqttClientKey, user: Arc<str>) -> ReplacedConnection {
-        let holder = self.by_client.get(client);
-        let newest = holder.map(|it| it.successor.as_deref().unwrap_or(&it.current));
-        match newest.filter(|it| !self.closed.contains(&it.session)) {
+        match self.newest_open(client) {
             Some(newest) if newest.user == user => ReplacedConnection::OfSameUser,
             Some(_) => ReplacedConnection::OfOtherUser,
             None => ReplacedConnection::None,
         }
+    }
+
+    /// The connection that a new one would take over from.
+    pub fn predecessor_of(&self, client: &MqttClientKey) -> Option<SessionId> {
+        self.newest_open(client).map(|it| it.session)
+    }
+
+    fn newest_open(&self, client: &MqttClientKey) -> Option<&Claimant> {
+        let holder = self.by_client.get(client)?;
+        let newest = holder.successor.as_deref().unwrap_or(&holder.current);
+        Some(newest).filter(|it| !self.closed.contains(&it.session))
     }
 
     pub fn holder_of(&self, client: &MqttClientKey) -> Option<SessionId> {

@@ -18,6 +18,7 @@ use declarations::mqtt_sessions::durable_session;
 use formats::language::StoredLanguage;
 use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 use gateway::guard::MqttSessionUse;
+use gateway::predecessors::Succession;
 use mqtt::{
     MqttConnAck, MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
     MqttWill,
@@ -172,7 +173,8 @@ impl MqttConnection {
     ) -> Result<(), MqttFault> {
         if let (Ok(user), Some(hello)) = (&result, &self.hello)
             && let (Some(claim), will) = (&hello.claim, hello.will.as_ref())
-            && self.login_must_wait(user, claim, will.map(|it| it.will().topic), scope)
+            && (self.login_must_wait(user, claim, will.map(|it| it.will().topic), scope)
+                || self.must_wait_for_predecessor(user, claim, scope))
         {
             self.hello.as_mut().expect("it has the claim").proven = result.ok();
             return Ok(());
@@ -214,6 +216,20 @@ impl MqttConnection {
             scope.shared.orders.push_back((other, order));
         }
         Ok(())
+    }
+
+    /// The connection that has the client id may have a last PUBLISH or a DISCONNECT on its way.
+    fn must_wait_for_predecessor(
+        &self,
+        user: &User,
+        claim: &MqttClaim,
+        scope: &mut MqttScope<'_, '_>,
+    ) -> bool {
+        let (cx, directory) = (&mut *scope.cx, &scope.shared.directory);
+        let namespace = cx.topology.namespace(claim.vhost());
+        let client = namespace.map(|it| (it.id, Arc::clone(&self.client_id)));
+        let holder = client.and_then(|it| directory.predecessor_of(&it));
+        cx.must_wait_for_predecessors(self.session, user, namespace, Succession::ClientId(holder))
     }
 
     pub fn rights_decided(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {

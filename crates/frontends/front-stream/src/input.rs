@@ -21,7 +21,7 @@ pub(crate) enum StreamWait {
     /// The memory that all connections share.
     Room,
     Unpacker,
-    /// The decisions of an outside backend.
+    /// The decisions of an outside backend, or the end of the client's last connection.
     Rights,
 }
 
@@ -50,7 +50,7 @@ impl StreamConnection {
                     break;
                 }
             };
-            self.wait = self.wait_before(&frame);
+            self.wait = self.wait_before(&frame, scope);
             if self.wait.is_none() && self.rights.is_asked() && self.frame_must_wait(&frame, scope)
             {
                 self.wait = Some(StreamWait::Rights);
@@ -135,11 +135,18 @@ impl StreamConnection {
         }
     }
 
-    fn wait_before(&self, frame: &StreamFrame<'_>) -> Option<StreamWait> {
+    fn wait_before(
+        &self,
+        frame: &StreamFrame<'_>,
+        scope: &mut StreamScope<'_, '_>,
+    ) -> Option<StreamWait> {
         let StreamFrame::Request(_, request) = frame else {
             return None;
         };
         match *request {
+            StreamRequest::Open { vhost } => self
+                .open_must_wait(vhost, scope)
+                .then_some(StreamWait::Rights),
             _ if !self.is_open() => None,
             // No confirm may follow the answer, or reach the next publisher with this id.
             StreamRequest::DeclarePublisher { publisher, .. }

@@ -3,25 +3,33 @@
 use broker::topology::Route;
 use declarations::rabbitmq::super_stream;
 use gateway::guard::{Rehearsal, StreamUse};
+use gateway::predecessors::Succession;
 use stream::{StreamFrame, StreamRequest};
 
 use crate::connection::{StreamConnection, StreamPhase};
 use crate::shared::StreamScope;
 
 impl StreamConnection {
+    #[cold]
+    pub fn open_must_wait(&self, vhost: &str, scope: &mut StreamScope<'_, '_>) -> bool {
+        let (cx, session) = (&mut *scope.cx, self.session);
+        let namespace = cx.topology.namespace(vhost);
+        let user = self
+            .rights
+            .user()
+            .filter(|_| self.phase == StreamPhase::Tuning);
+        user.is_some_and(|user| {
+            cx.must_wait_to_enter(session, user, namespace, None)
+                || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(None))
+        })
+    }
+
     #[inline(never)]
     pub fn frame_must_wait(
         &self,
         frame: &StreamFrame<'_>,
         scope: &mut StreamScope<'_, '_>,
     ) -> bool {
-        if let (StreamFrame::Request(_, StreamRequest::Open { vhost }), Some(user)) =
-            (frame, self.rights.user())
-            && self.phase == StreamPhase::Tuning
-        {
-            let namespace = scope.cx.topology.namespace(vhost);
-            return (scope.cx).must_wait_to_enter(self.session, user, namespace, None);
-        }
         let partitions_max = scope.shared.settings.stream.max_super_stream_partitions;
         self.is_open()
             && self.rights.must_wait(scope.cx, |rehearsal| match frame {

@@ -41,6 +41,7 @@ pub mod mqtt_report;
 pub mod observation;
 pub mod operated;
 pub mod output_budget;
+pub mod predecessors;
 pub mod refused_change;
 pub mod report;
 pub mod resume;

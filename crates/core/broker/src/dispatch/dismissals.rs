@@ -9,7 +9,8 @@
 use std::collections::BTreeSet;
 
 use super::Dispatch;
-use crate::id::SessionId;
+use crate::command_batch::Exclusivity;
+use crate::id::{QueueId, SessionId};
 
 #[derive(Default)]
 pub(crate) struct Dismissals {
@@ -40,5 +41,16 @@ impl Dispatch {
     /// Whether the session has used this shard, and its end is not complete.
     pub(crate) fn has_session(&self, session: SessionId) -> bool {
         self.sessions.contains_key(&session)
+    }
+
+    /// The queue of each consumer of a session, and whether it is exclusive.
+    pub(crate) fn consumed_by(&self, session: SessionId) -> impl Iterator<Item = (QueueId, bool)> {
+        let ids = self
+            .sessions
+            .get(&session)
+            .into_iter()
+            .flat_map(|it| it.consumers.iter());
+        let consumers = ids.filter_map(|id| self.consumers.get(id));
+        consumers.map(|it| (it.queue, it.options.exclusivity == Exclusivity::Exclusive))
     }
 }

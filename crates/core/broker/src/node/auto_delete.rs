@@ -5,12 +5,47 @@ use std::collections::BTreeSet;
 use super::Node;
 use super::batch_context::BatchContext;
 use crate::id::{AddressId, Durability, NamespaceId, QueueId, SessionId, ShardId};
-use crate::topology::{TopologyChange, TopologyFact, UnusedCondition};
+use crate::topology::{BindingTarget, TopologyChange, TopologyFact, UnusedCondition};
 
 /// A new lead deletes at most this many addresses, so that it does not stall. Later leads delete the others.
 const OUTLIVED_ADDRESSES_MAX: usize = 4096;
+/// [`Node::has_names`] looks at so many objects of each kind.
+const NAMES_MAX: usize = 64;
 
 impl Node {
+    /// Whether another session would meet this one if it used the same names: this one owns a queue, is the exclusive
+    /// consumer of one, or keeps an auto-delete queue alive. That lasts until the front ends see the queue's deletion.
+    /// Only queues with a name for which `is_chosen` holds count.
+    pub fn has_names(&self, session: SessionId, is_chosen: impl Fn(&str) -> bool) -> bool {
+        let named = |id| {
+            let queue = self.visible.queue_by_id(id);
+            queue
+                .or_else(|| self.planned.queue_by_id(id))
+                .filter(|it| is_chosen(&it.spec.name))
+        };
+        let mut owned = [&self.visible, &self.planned]
+            .into_iter()
+            .flat_map(|it| it.owned_by(session).take(NAMES_MAX));
+        let shards = self.shards.values();
+        let mut consumed = shards.flat_map(|it| it.dispatch.consumed_by(session).take(NAMES_MAX));
+        let mut deleted = self.deferred_work.auto_deleted.iter();
+        owned.any(|it| matches!(it, BindingTarget::Queue(id) if named(id).is_some()))
+            || consumed.any(|(id, is_exclusive)| {
+                named(id).is_some_and(|it| is_exclusive || it.spec.ends_with_consumers())
+            })
+            || deleted.any(|&(last, id)| last == session && named(id).is_some())
+    }
+
+    pub(super) fn note_auto_delete(&mut self, queue: QueueId, session: SessionId) {
+        let deleted = &mut self.deferred_work.auto_deleted;
+        while let Some(&(_, oldest)) = deleted.front()
+            && (deleted.len() == NAMES_MAX || self.visible.queue_by_id(oldest).is_none())
+        {
+            deleted.pop_front();
+        }
+        deleted.push_back((session, queue));
+    }
+
     /// Executes [`Command::Dismiss`](crate::command_batch::Command::Dismiss).
     pub(super) fn dismiss(&mut self, session: SessionId) {
         // A session that has nothing may have ended already, and would never be forgotten.

@@ -50,6 +50,8 @@ pub(super) struct DeferredWork {
     deferred_commands: IdMap<SessionId, VecDeque<Command>>,
     /// Each has a job in `waiting`.
     policy_passes: IdMap<NamespaceId, PolicyPasses>,
+    /// The latest auto-delete queues that have ended with the last consumer of a session.
+    pub(super) auto_deleted: VecDeque<(SessionId, QueueId)>,
     /// Whether `waiting` has the job [`DeferredJob::Sweep`].
     is_sweeping: bool,
     spent: usize,
@@ -94,6 +96,7 @@ impl Default for DeferredWork {
             waiting: VecDeque::new(),
             deferred_commands: IdMap::default(),
             policy_passes: IdMap::default(),
+            auto_deleted: VecDeque::new(),
             is_sweeping: false,
             spent: 0,
             budget_time: Millis(0),
@@ -525,6 +528,7 @@ impl Node {
         } else if status.is_none_or(|status| status.consumers == 0) {
             self.deferred_work.spent += DELETE_COST;
             self.report_auto_delete(id, session, context);
+            self.note_auto_delete(id, session);
             let (namespace, name) = (queue.spec.namespace, queue.spec.name.clone());
             self.delete_left_by(
                 session,

@@ -7,6 +7,7 @@ use declarations::rabbitmq::names;
 use gateway::access::{Credentials, Denied, Login, User, UserKind};
 use gateway::frontend::TlsIdentity;
 use gateway::guard::Rights;
+use gateway::predecessors::Succession;
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
 use super::error::{AdapterError, AdapterResult};
@@ -162,8 +163,10 @@ impl StompAdapter {
             return;
         };
         let namespace = scope.cx.topology.namespace(&login.vhost);
+        let (cx, session) = (&mut *scope.cx, conn.session);
         if let Ok(user) = &result
-            && (scope.cx).must_wait_to_enter(conn.session, user, namespace, None)
+            && (cx.must_wait_to_enter(session, user, namespace, None)
+                || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(None)))
         {
             self.liveness.stop();
             self.login.insert(login).proven = result.ok();

@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use amqp10::{Open, Outcome};
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, SessionId};
+use broker::topology::Namespace;
 use declarations::activemq::destination::DestinationName;
 use jms::ClientNotice;
 use openwire::{ConnectionId, ConnectionInfo};
@@ -178,13 +179,23 @@ impl Amqp10Scope<'_, '_> {
         [&[0xff][..], &self.client.session.0.to_be_bytes()].concat()
     }
 
-    /// Each virtual host has its own client ids.
     fn registered_client(&self) -> Vec<u8> {
-        let id = self.client.container_id.as_bytes();
-        match self.is_in_jms_vhost() {
-            true => id.to_vec(),
-            false => [self.client.vhost.as_bytes(), &[0xff], id].concat(),
+        let client = &*self.client;
+        self.registered_id(client.namespace, &client.vhost, &client.container_id)
+    }
+
+    /// Each virtual host has its own client ids.
+    fn registered_id(&self, namespace: NamespaceId, vhost: &str, id: &str) -> Vec<u8> {
+        match namespace == self.client.jms.home {
+            true => id.into(),
+            false => [vhost.as_bytes(), &[0xff], id.as_bytes()].concat(),
         }
+    }
+
+    /// The connection that has this container id as its client id.
+    pub(crate) fn client_id_holder(&self, namespace: &Namespace, id: &str) -> Option<SessionId> {
+        let client = self.registered_id(namespace.id, &namespace.spec.name, id);
+        self.shared.jms.state().client_ids.holder(&client)
     }
 
     pub(super) fn announce_connection(&mut self) {

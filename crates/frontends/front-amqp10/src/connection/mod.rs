@@ -193,7 +193,12 @@ impl Amqp10Connection {
         match (self.phase, performative) {
             (Amqp10Phase::CloseSent, Performative::Close(_)) => self.close_answered(scope),
             (Amqp10Phase::CloseSent, _) => {}
-            (Amqp10Phase::Opening, Performative::Open(open)) => self.open(open, scope)?,
+            (Amqp10Phase::Opening, Performative::Open(open)) => {
+                self.is_undecided = rehearsal::open_must_wait(open, scope);
+                if !self.is_undecided {
+                    self.open(open, scope)?;
+                }
+            }
             (Amqp10Phase::Opening, _) | (_, Performative::Open(_)) => {
                 let text = format!("unexpected {}", performative.name());
                 return Err(Amqp10Error::new(condition::ILLEGAL_STATE, text));

@@ -1,10 +1,25 @@
 //! The [rehearsals](gateway::guard::Rehearsal) of frames. The dialects and the nodes have those of their links.
 
-use amqp10::Performative;
+use amqp10::{Open, Performative};
+use gateway::predecessors::Succession;
 
 use super::{Amqp10Connection, Amqp10Phase};
 use crate::address;
 use crate::scope::Amqp10Scope;
+
+pub(super) fn open_must_wait(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> bool {
+    let (client, topology) = (&*scope.client, scope.cx.topology);
+    let namespace = match super::open::wanted_vhost(open, scope) {
+        Some(name) => topology.namespace(name),
+        None => topology.namespace_by_id(client.namespace),
+    };
+    let holder = namespace.and_then(|it| scope.client_id_holder(it, open.container_id));
+    let (cx, session) = (&mut *scope.cx, client.session);
+    client.rights.user().is_some_and(|user| {
+        cx.must_wait_to_enter(session, user, namespace, None)
+            || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(holder))
+    })
+}
 
 impl Amqp10Connection {
     #[inline(never)]
@@ -14,19 +29,12 @@ impl Amqp10Connection {
         (performative, payload): (&Performative<'_>, &[u8]),
         scope: &mut Amqp10Scope<'_, '_>,
     ) -> bool {
-        let (client, topology) = (&*scope.client, scope.cx.topology);
-        match (self.phase, performative, client.rights.user()) {
-            (Amqp10Phase::Opening, Performative::Open(open), Some(user)) => {
-                let namespace = match super::open::wanted_vhost(open, scope) {
-                    Some(name) => topology.namespace(name),
-                    None => topology.namespace_by_id(client.namespace),
-                };
-                (scope.cx).must_wait_to_enter(client.session, user, namespace, None)
-            }
-            (Amqp10Phase::Running, Performative::Attach(attach), _) => {
+        let client = &*scope.client;
+        match (self.phase, performative) {
+            (Amqp10Phase::Running, Performative::Attach(attach)) => {
                 (client.rights).must_wait(scope.cx, |it| address::rehearse(attach, scope, it))
             }
-            (Amqp10Phase::Running, Performative::Transfer(transfer), _)
+            (Amqp10Phase::Running, Performative::Transfer(transfer))
                 if !transfer.more && !transfer.aborted =>
             {
                 let session = self.sessions.get(&channel);

@@ -6,6 +6,7 @@ use declarations::activemq::error::OpenwireError;
 use gateway::access::{ADMINISTRATOR, Denied, User};
 use gateway::frontend::{CloseMode, EntryRefusal};
 use gateway::guard::Rights;
+use gateway::predecessors::Succession;
 use openwire::{ConnectionInfo, ExceptionClass};
 
 use super::OpenwireConnection;
@@ -45,7 +46,19 @@ impl OpenwireConnection {
             .cx
             .topology
             .namespace_by_id(scope.cx.names.namespace());
-        if (scope.cx).must_wait_to_enter(scope.session, &user, namespace, None) {
+        let ids = &scope.jms.client_ids;
+        let holder = ids
+            .session(id.value.as_bytes())
+            .or(ids.holder(client.as_bytes()));
+        let (cx, session) = (&mut *scope.cx, scope.session);
+        if cx.must_wait_to_enter(session, &user, namespace, None)
+            || cx.must_wait_for_predecessors(
+                session,
+                &user,
+                namespace,
+                Succession::ClientId(holder),
+            )
+        {
             (scope.client.login, scope.client.awaits_login) = (Some(Ok(user)), true);
             scope.wire.waiting.await_rights();
             return Ok(CommandProgress::Retry);
