@@ -182,6 +182,17 @@ pub trait Access {
         Some(RightsDecision::FAILED)
     }
 
+    /// The current lease of the step that has these [settings](LoginLease::settings). Only a worker needs it, for a
+    /// [login that has moved](crate::frontend::Context::import_login).
+    fn lease(&self, _settings: u64) -> Option<LoginLease> {
+        None
+    }
+
+    /// Continues an [exported](RightsAsker::export) asker with the backend of that lease.
+    fn import_asker(&self, _lease: &LoginLease, _state: &[u8]) -> Option<Arc<dyn RightsAsker>> {
+        None
+    }
+
     /// What a user with stored rights may do in a namespace.
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
         user.access(names)

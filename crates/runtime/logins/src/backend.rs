@@ -49,6 +49,17 @@ pub trait LoginBackend: Any + Send + Sync {
     /// A reload replaces `former`, which has the same settings. What that has learnt may be needed during an outage.
     fn succeed(&self, _former: &dyn LoginBackend) {}
 
+    /// Continues a decider that a backend with the same settings has [exported](Decider::export), for the account
+    /// `name` and a client at `address`. Any thread may call this, and it asks nobody.
+    fn import_decider(
+        &self,
+        _name: &str,
+        _address: IpAddr,
+        _state: &[u8],
+    ) -> Option<Arc<dyn Decider>> {
+        None
+    }
+
     /// The ways in which the console can get a credential for it.
     fn sign_ons(&self) -> &[Arc<SignOn>] {
         &[]
@@ -93,6 +104,12 @@ pub trait Decider: Send + Sync {
         tags: &'a [String],
         steps: &'a Steps,
     ) -> Answering<'a, bool>;
+
+    /// Its state for [`LoginBackend::import_decider`], with no secret that later questions do not need. Any thread may
+    /// call this. `None`: it cannot move.
+    fn export(&self) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// The texts reach the log and the operator, and must contain no secret.

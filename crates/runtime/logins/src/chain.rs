@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use broker::id::Millis;
 use broker::topology::{Topology, UserSpec};
 use config::logins::{BackendKind, ChainStep};
-use gateway::access::{LoginLease, OutsideLogin, RightsSource, User, UserKind};
+use gateway::access::{LoginLease, OutsideLogin, RightsAsker, RightsSource, User, UserKind};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -104,6 +104,19 @@ impl Chain {
             leases: leases.into(),
             ..self.clone()
         }
+    }
+
+    /// The lease of the step with these [settings](LoginLease::settings).
+    pub fn lease_with(&self, settings: u64) -> Option<LoginLease> {
+        let mut leases = self.leases.iter();
+        leases.find(|it| it.settings() == settings).cloned()
+    }
+
+    /// Continues an [exported](RightsAsker::export) asker with the backend that gives the rights in the step of a lease.
+    pub fn import_asker(&self, lease: &LoginLease, state: &[u8]) -> Option<Arc<dyn RightsAsker>> {
+        let step = self.steps[self.leases.iter().position(|it| it == lease)?];
+        let asker = BackendAsker::import(&self.runtime, self.backend(step.rights)?, state);
+        Some(Arc::new(asker.ok()?))
     }
 
     /// Whether any step needs [`ChainRequest::stored`].

@@ -82,6 +82,16 @@ pub(crate) fn open(
     }))))
 }
 
+impl HttpBackend {
+    fn decider(&self, name: &str, address: IpAddr) -> Arc<dyn Decider> {
+        Arc::new(HttpDecider {
+            service: Arc::clone(&self.0),
+            name: name.to_owned(),
+            address: address.to_canonical(),
+        })
+    }
+}
+
 impl LoginBackend for HttpBackend {
     fn authenticate<'a>(
         &'a self,
@@ -111,11 +121,7 @@ impl LoginBackend for HttpBackend {
                 Verdict::Allow(tags) => Ok(Account {
                     name: name.to_owned(),
                     tags,
-                    rights: AccountRights::OnDemand(Arc::new(HttpDecider {
-                        service: Arc::clone(&self.0),
-                        name: name.to_owned(),
-                        address: attempt.address.to_canonical(),
-                    })),
+                    rights: AccountRights::OnDemand(self.decider(name, attempt.address)),
                     expires: None,
                 }),
                 Verdict::Deny(reason) => {
@@ -126,9 +132,18 @@ impl LoginBackend for HttpBackend {
             }
         })
     }
+
+    fn import_decider(&self, name: &str, address: IpAddr, _: &[u8]) -> Option<Arc<dyn Decider>> {
+        Some(self.decider(name, address))
+    }
 }
 
 impl Decider for HttpDecider {
+    /// The service needs only the name and the address.
+    fn export(&self) -> Option<Vec<u8>> {
+        Some(Vec::new())
+    }
+
     fn decide<'a>(
         &'a self,
         question: &'a RightsQuestion,

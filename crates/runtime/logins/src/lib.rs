@@ -9,6 +9,7 @@
 //! - Only an answer that is understood admits a client or gives a right.
 //! - A password is a [`Secret`], which cannot be printed. The cache has only MACs of passwords as its keys.
 //! - A reload that changes a backend's settings, or removes its step, revokes the logins of that step.
+//! - A login can go on with the same step of another node. No backend is asked for that.
 //!
 //! Caveat: new content in a file that the settings name is no change of the settings.
 
@@ -29,6 +30,7 @@ mod open;
 mod secret;
 mod service;
 mod steps;
+mod summary;
 mod supervised;
 #[cfg(test)]
 mod tests;
@@ -46,3 +48,4 @@ pub use ldap::is_ldap_message;
 pub use secret::Secret;
 pub use service::{LoginService, PreparedChains};
 pub use steps::Steps;
+pub use summary::ChainSummary;

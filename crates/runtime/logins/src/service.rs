@@ -1,6 +1,7 @@
 //! The chains of a node, and the thread on which their backends run.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use crate::health::BackendHealth;
 use crate::oauth::SignOn;
 use crate::steps::printable;
+use crate::summary::{ChainSummary, digest_of_all, digest_of_step};
 use crate::supervised::SupervisedBackend;
 use crate::{BackendCondition, BackendReport, BackendSetup, Chain, LoginBackend, ReadTls, open};
 
@@ -25,6 +27,8 @@ pub struct LoginService {
     /// Started for the first configuration that has a chain.
     runtime: Mutex<Option<Runtime>>,
     health: Mutex<BTreeMap<BackendKind, Arc<BackendHealth>>>,
+    /// How many leases it has made.
+    leases: AtomicU64,
 }
 
 /// The chains of a configuration. One that has only the stored users is `None`.
@@ -34,6 +38,8 @@ pub struct PreparedChains {
     api: Option<Chain>,
     backends: Arc<[Arc<SupervisedBackend>]>,
     config: Option<Box<LoginsConfig>>,
+    /// A digest of `config`.
+    settings: u64,
 }
 
 impl LoginService {
@@ -78,7 +84,8 @@ impl LoginService {
             let lease = |step: &ChainStep| {
                 let kept = earlier.as_ref().filter(|_| former.is_same(*step, config));
                 let kept = kept.and_then(|chain| chain.lease(*step));
-                kept.cloned().unwrap_or_default()
+                let new = || self.new_lease(digest_of_step(*step, config));
+                kept.cloned().unwrap_or_else(new)
             };
             Some(Chain {
                 leases: steps.iter().map(lease).collect(),
@@ -94,16 +101,52 @@ impl LoginService {
             api: chain(api, &former.api),
             backends,
             config: Some(Box::new(config.clone())),
+            settings: digest_of_all(config),
         })
     }
 
     /// Revokes the leases of the steps that have changed. Logins that have begun end with the former chains.
-    pub fn install(&self, chains: PreparedChains) {
+    pub fn install(&self, mut chains: PreparedChains) {
         let mut current = self.chains.write().unwrap_or_else(PoisonError::into_inner);
+        // A leader can have revoked a lease since it was prepared.
+        self.renew_revoked(&mut chains);
         let is_kept = |lease: &&LoginLease| chains.leases().any(|kept| kept == *lease);
         let ended = current.leases().filter(|lease| !is_kept(lease));
         ended.for_each(LoginLease::revoke);
         *current = chains;
+    }
+
+    /// Revokes the clients' logins by the step with these [settings](LoginLease::settings), as a reload that changes it
+    /// does. Later logins get a new lease.
+    pub fn revoke(&self, settings: u64) {
+        let mut current = self.chains.write().unwrap_or_else(PoisonError::into_inner);
+        let leases = current.clients.iter().flat_map(|it| it.leases.iter());
+        let ended = leases.filter(|it| it.settings() == settings);
+        ended.for_each(LoginLease::revoke);
+        self.renew_revoked(&mut current);
+    }
+
+    fn renew_revoked(&self, chains: &mut PreparedChains) {
+        let valid = |lease: &LoginLease| {
+            if lease.is_revoked() {
+                self.new_lease(lease.settings())
+            } else {
+                lease.clone()
+            }
+        };
+        if let Some(chain) = &mut chains.clients {
+            chain.leases = chain.leases.iter().map(valid).collect();
+        }
+    }
+
+    /// Of the chain for clients.
+    pub fn summary(&self) -> ChainSummary {
+        let chains = self.chains();
+        let summary = chains.clients.as_ref().map(|chain| ChainSummary {
+            settings: chains.settings,
+            leases: Vec::from_iter(chain.leases.iter().map(|it| (it.settings(), it.serial()))),
+        });
+        summary.unwrap_or_default()
     }
 
     /// For the clients of all protocols. `None`: the stored users alone.
@@ -141,6 +184,10 @@ impl LoginService {
 
     fn chains(&self) -> RwLockReadGuard<'_, PreparedChains> {
         self.chains.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn new_lease(&self, settings: u64) -> LoginLease {
+        LoginLease::new(settings, self.leases.fetch_add(1, Ordering::Relaxed))
     }
 
     fn health_of(&self, kind: BackendKind) -> Arc<BackendHealth> {

@@ -12,7 +12,7 @@ use broker::topology::{Topology, TopologyFact, TopologyLimits, UserSpec};
 use config::ServerConfig;
 use config::logins::{BackendKind, LoginTlsConfig, LoginsConfig};
 use gateway::access::{
-    Action, AskedRight, Grants, RightsAnswer, RightsQuestion, RightsSource, UserKind,
+    Action, AskedRight, Grants, RightsAnswer, RightsQuestion, RightsSource, User, UserKind,
 };
 
 use crate::asker::BLOCKED_THREADS_MAX;
@@ -330,6 +330,13 @@ fn a_reload_revokes_the_logins_of_changed_steps_only() {
         cache_ms: 1000,
         ..LoginsConfig::default()
     };
+    let with_password = |password: &str| {
+        let mut config = LoginsConfig::default();
+        config.ldap.search_password = Some(config::StorePassword(password.into()));
+        config
+    };
+    let [one, other] = ["a", "b"].map(|it| planted("ldap", with_password(it)).0.summary());
+    assert!(!one.has_settings_of(&other));
     for (backends, config, expected) in [
         ("http internal ldap", cached, [false, false]),
         ("ldap http", changed, [true, false]),
@@ -338,9 +345,25 @@ fn a_reload_revokes_the_logins_of_changed_steps_only() {
     ] {
         let (service, _) = planted("ldap http", LoginsConfig::default());
         let users = ["ldap", "http"].map(|it| run(&service, request("ann", it)).unwrap().user);
+        let before = ChainSummary::decode(&service.summary().encode()).unwrap();
+        let (follower, _) = planted("ldap http", LoginsConfig::default());
+        assert!(follower.summary().has_settings_of(&before));
+        let lease_of = |user: &User| {
+            let settings = user.lease().unwrap().settings();
+            follower.chain().unwrap().lease_with(settings).unwrap()
+        };
+        let moved = users.each_ref().map(lease_of);
+
         reload(&service, backends, config);
-        let revoked = users.map(|user| user.lease().unwrap().is_revoked());
+        let revoked = users.each_ref().map(|it| it.lease().unwrap().is_revoked());
         assert_eq!(revoked, expected, "{backends}");
+        let after = service.summary();
+        assert!(!follower.summary().has_settings_of(&after));
+        before
+            .revoked_until(&after)
+            .for_each(|it| follower.revoke(it));
+        assert_eq!(moved.map(|it| it.is_revoked()), expected, "{backends}");
+        assert!(users.iter().all(|it| !lease_of(it).is_revoked()));
     }
 }
 
@@ -471,6 +494,10 @@ fn the_four_requests_have_the_parameters_of_rabbitmq() {
     let RightsSource::Asked(asker) = admitted.user.rights() else {
         panic!("the service is asked about each right");
     };
+    // An asker that has moved to a worker sends the same.
+    let (lease, state) = (admitted.user.lease().unwrap(), asker.export().unwrap());
+    let asker = service.chain().unwrap().import_asker(lease, &state);
+    let asker = asker.unwrap();
     let (name, action) = (Arc::<str>::from("q"), Action::Write);
     let topic = AskedRight::Topic {
         exchange: "amq.topic".into(),

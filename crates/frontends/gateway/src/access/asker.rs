@@ -14,6 +14,12 @@ pub trait RightsAsker: Send + Sync {
     /// For threads that may block. It has a time limit.
     fn ask_and_wait(&self, question: &RightsQuestion) -> RightsDecision;
 
+    /// Its state, for [`Access::import_asker`](super::Access::import_asker) on any node. That can contain a password.
+    /// `None`: it cannot move.
+    fn export(&self) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Only the asker of one [request](super::User::for_request) has results.
     fn doubtful_results(&self) -> DoubtfulResults {
         DoubtfulResults::Nothing

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::topology::covers_pattern;
 use patterns::budget::StepBudget;
 use patterns::{NamePattern, compile_pattern, with_literal};
@@ -124,6 +125,29 @@ impl GrantPattern {
         GrantPattern(Arc::new(WrittenPattern { text, form }), None)
     }
 
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        self.0.encode(out);
+        out.put_option(self.1.as_deref(), |out, origin| {
+            origin.template.0.encode(out);
+            out.put_number(origin.values.len() as u64);
+            for (variable, value) in &origin.values {
+                out.put_str(variable);
+                out.put_str(value);
+            }
+        });
+    }
+
+    pub(super) fn decode(reader: &mut ByteReader<'_>) -> Result<GrantPattern, Undecodable> {
+        let written = WrittenPattern::decode(reader)?;
+        let origin = reader.option(|it| {
+            let template = WrittenPattern::decode(it)?;
+            let values = (0..it.count()?).map(|_| Ok((it.str()?.into(), it.str()?.into())));
+            let values = values.collect::<Result<_, Undecodable>>()?;
+            Ok(Arc::new(PatternOrigin { template, values }))
+        })?;
+        Ok(GrantPattern(written.0, origin))
+    }
+
     pub(super) fn is_any(&self) -> bool {
         matches!(self.0.form, PatternForm::Any)
     }
@@ -176,6 +200,29 @@ impl GrantPattern {
             PatternForm::Regex(_) => self.0.text.to_string(),
         };
         covers_pattern(&own, regex)
+    }
+}
+
+impl WrittenPattern {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u8(match self.form {
+            PatternForm::Any => 0,
+            PatternForm::Exact => 1,
+            PatternForm::Wildcard(_) => 2,
+            PatternForm::Regex(_) => 3,
+        });
+        out.put_str(&self.text);
+    }
+
+    fn decode(reader: &mut ByteReader<'_>) -> Result<GrantPattern, Undecodable> {
+        let pattern = match (reader.u8()?, reader.str()?) {
+            (0, _) => Some(GrantPattern::any()),
+            (1, text) => Some(GrantPattern::exact(text)),
+            (2, text) => GrantPattern::wildcard(text).ok(),
+            (3, text) => GrantPattern::regex(text).ok(),
+            _ => None,
+        };
+        pattern.ok_or(Undecodable("pattern of a grant"))
     }
 }
 

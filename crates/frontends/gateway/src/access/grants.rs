@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::topology::{Action, Pattern};
 use formats::mqtt::topics::TopicMapping;
 use patterns::NamePattern;
@@ -14,6 +15,8 @@ use super::GrantPattern;
 pub const GRANTS_MAX: usize = 1024;
 const VHOST_VARIABLE: &str = "{vhost}";
 pub(crate) const CLIENT_ID_VARIABLE: &str = "{client_id}";
+/// Their places are sent between nodes.
+const ACTIONS: [Action; 3] = [Action::Configure, Action::Write, Action::Read];
 
 /// One right for some queues and exchanges. It also admits the user to the virtual hosts that it matches.
 #[derive(Clone, PartialEq, Debug)]
@@ -49,12 +52,36 @@ impl Grants {
             name: GrantPattern::any(),
             key: Some(GrantPattern::any()),
         };
-        let actions = [Action::Configure, Action::Write, Action::Read];
-        Grants(actions.map(all).into())
+        Grants(ACTIONS.map(all).into())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Grant> {
         self.0.iter()
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_number(self.0.len() as u64);
+        for grant in self.iter() {
+            let place = ACTIONS.iter().position(|it| *it == grant.action);
+            grant.vhost.encode(out);
+            out.put_u8(place.expect("the list has all actions") as u8);
+            grant.name.encode(out);
+            out.put_option(grant.key.as_ref(), |out, key| key.encode(out));
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut ByteReader<'_>) -> Result<Grants, Undecodable> {
+        const DAMAGED: Undecodable = Undecodable("grants");
+        let count = Some(reader.count()?).filter(|it| *it <= GRANTS_MAX);
+        let grants = (0..count.ok_or(DAMAGED)?).map(|_| {
+            Ok(Grant {
+                vhost: GrantPattern::decode(reader)?,
+                action: *ACTIONS.get(usize::from(reader.u8()?)).ok_or(DAMAGED)?,
+                name: GrantPattern::decode(reader)?,
+                key: reader.option(GrantPattern::decode)?,
+            })
+        });
+        grants.collect::<Result<_, _>>().map(Grants)
     }
 
     /// `device` has the id of an MQTT client, and how its topics become keys.
@@ -189,6 +216,35 @@ mod tests {
         Grants::new(scopes.iter().map(grant).collect()).unwrap()
     }
 
+    /// As another node gets them.
+    fn sent(grants: &Grants) -> Grants {
+        let mut bytes = Vec::new();
+        grants.encode(&mut bytes);
+        for end in 0..bytes.len() {
+            assert!(Grants::decode(&mut ByteReader::new(&bytes[..end])).is_err());
+        }
+        Grants::decode(&mut ByteReader::new(&bytes)).unwrap()
+    }
+
+    #[test]
+    fn each_form_of_a_pattern_reaches_another_node_as_it_is() {
+        let forms = [
+            GrantPattern::any(),
+            GrantPattern::exact("a*"),
+            GrantPattern::wildcard("a*").unwrap(),
+            GrantPattern::regex("a*b").unwrap(),
+            GrantPattern::regex("").unwrap(),
+        ];
+        let all = (0..forms.len()).map(|at| Grant {
+            vhost: forms[at].clone(),
+            action: ACTIONS[at % ACTIONS.len()],
+            name: forms[(at + 1) % forms.len()].clone(),
+            key: forms.get(at + 2).cloned(),
+        });
+        let all = Grants::new(all.collect()).unwrap();
+        assert_eq!(sent(&all), all);
+    }
+
     #[test]
     fn a_name_in_a_key_is_spelled_as_in_a_topic_and_is_no_wildcard() {
         let reads = |name: &str, mapping: Option<TopicMapping>, key: &str| {
@@ -204,9 +260,8 @@ mod tests {
                 name: GrantPattern::any(),
                 key: keys.ok(),
             };
-            let here = Grants::new(vec![grant])
-                .unwrap()
-                .in_vhost("/", mapping.map(|it| ("c", it)));
+            let sent = sent(&Grants::new(vec![grant]).unwrap());
+            let here = sent.in_vhost("/", mapping.map(|it| ("c", it)));
             here.permit_key(Action::Read, "x", key)
         };
         let swap = Some(TopicMapping::Swap);

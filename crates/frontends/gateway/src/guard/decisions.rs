@@ -184,6 +184,33 @@ impl Decisions {
         self.0.borrow_mut().sessions.insert(session, Box::new(own));
     }
 
+    /// What is left of the decision that has admitted a connection to its virtual host. `None` while the connection
+    /// waits for the backend.
+    pub(super) fn admission(&self, session: SessionId, now: Millis) -> Option<RightsDecision> {
+        let state = &mut *self.0.borrow_mut();
+        let own = state.sessions.get(&session);
+        let own = own.filter(|it| it.open.is_empty() && it.wait.is_none())?;
+        WantedRight::Vhost.write_key(&mut state.key);
+        let table = &own.tables[WantedRight::Vhost.table()];
+        let known = table
+            .entries
+            .get(&*state.key)
+            .filter(|it| it.is_permitted)?;
+        let grace_ms = known.kept.since(known.expires.max(now));
+        Some(RightsDecision::allow(known.expires.since(now)).with_grace(grace_ms))
+    }
+
+    /// Continues an [admission](Decisions::admission) in another event loop.
+    pub(super) fn admit(&self, session: SessionId, admission: RightsDecision, now: Millis) {
+        let state = &mut *self.0.borrow_mut();
+        WantedRight::Vhost.write_key(&mut state.key);
+        if let Some(own) = state.sessions.get_mut(&session) {
+            own.record(WantedRight::Vhost, &state.key, admission, now);
+            let table = &mut own.tables[WantedRight::Vhost.table()];
+            table.entry(&state.key).last_use = u64::MAX;
+        }
+    }
+
     pub(crate) fn forget(&self, session: SessionId) {
         let state = &mut *self.0.borrow_mut();
         if !state.sessions.is_empty()

@@ -35,6 +35,7 @@ mod jms;
 mod jobs;
 mod known_decision;
 mod links;
+mod moved_login;
 mod mqtt;
 mod named_wildcard;
 mod outside;

@@ -2,6 +2,7 @@
 //!
 //! Caveat: Unicode is not normalized, and an attribute has only the name that is written.
 
+use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use config::logins::ldap::unescaped;
 
 /// A DN in a form in which equal names are equal. Its own part comes first.
@@ -63,6 +64,26 @@ impl ComparableDn {
             pairs
         });
         ComparableDn(parts.collect())
+    }
+
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.put_number(self.0.len() as u64);
+        for part in &self.0 {
+            out.put_number(part.len() as u64);
+            for (attribute, value) in part {
+                out.put_str(attribute);
+                out.put_str(value);
+            }
+        }
+    }
+
+    pub fn decode(reader: &mut ByteReader<'_>) -> Result<ComparableDn, Undecodable> {
+        let parts = (0..reader.count()?).map(|_| {
+            let pairs = 0..reader.count()?;
+            let pairs = pairs.map(|_| Ok((reader.str()?.into(), reader.str()?.into())));
+            pairs.collect()
+        });
+        parts.collect::<Result<_, _>>().map(ComparableDn)
     }
 
     /// How many levels it is below `base`; `None` if it is elsewhere.

@@ -24,6 +24,7 @@ mod search;
 mod tests;
 mod user;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,10 +32,12 @@ use config::StorePassword;
 use config::logins::ldap::{LdapConfig, LdapDn, QueryAccount};
 
 use crate::{
-    Account, Answering, BackendFailure, BackendSetup, LoginAttempt, LoginBackend, Secret, Steps,
+    Account, Answering, BackendFailure, BackendSetup, Decider, LoginAttempt, LoginBackend, Secret,
+    Steps,
 };
 use connection::{BindCredentials, DirectoryTransport};
 use pool::{DirectoryPool, DirectorySession, Searcher};
+use queries::QueryDecider;
 use repeated_binds::BindGates;
 use user::DirectoryUser;
 
@@ -150,6 +153,10 @@ impl LoginBackend for LdapBackend {
             self.account(DirectoryUser { name, ..user }, attempt, session)
                 .await
         })
+    }
+
+    fn import_decider(&self, _: &str, _: IpAddr, state: &[u8]) -> Option<Arc<dyn Decider>> {
+        Some(Arc::new(QueryDecider::decode(&self.0, state).ok()?))
     }
 }
 

@@ -3,6 +3,8 @@
 //! What the directory says about a user is remembered for a minute, and what depends on nothing but the user is
 //! read at the login. So most decisions need no request, and a change in the directory still reaches open connections.
 
+mod moved;
+
 use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -61,9 +63,11 @@ enum QueryVerdict {
     Aborted,
 }
 
-struct QueryDecider {
+pub(super) struct QueryDecider {
     directory: Arc<LdapDirectory>,
     user: DirectoryUser,
+    /// When the directory has admitted the user. The cache of logins can use a decider again much later.
+    admitted: Instant,
     /// The oldest is first.
     facts: Mutex<VecDeque<(Instant, FactLookup, Arc<DirectoryFact>)>>,
 }
@@ -89,6 +93,7 @@ pub(super) async fn rights(
     let decider = QueryDecider {
         directory: Arc::clone(directory),
         user,
+        admitted: Instant::now(),
         facts: Mutex::default(),
     };
     let of_user = decider.user.values();
@@ -151,6 +156,10 @@ fn known_lookups(query: &LdapQuery, values: &LdapValues<'_>) -> Vec<FactLookup> 
 }
 
 impl Decider for QueryDecider {
+    fn export(&self) -> Option<Vec<u8>> {
+        Some(self.encode())
+    }
+
     fn decide<'a>(
         &'a self,
         question: &'a RightsQuestion,

@@ -9,6 +9,7 @@
 //! - The password of a configured account is sent again after growing pauses.
 //!
 //! Caveats: binds that are in flight when the password changes all fail. A client's own logins are always passed on.
+//! Each node of a cluster has its own gates.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -64,7 +65,16 @@ pub(super) enum BindRetry {
 
 impl BindGates {
     /// Gives credentials the gate of all that have their name and password, and opens it.
-    pub fn guarded(&self, mut credentials: BindCredentials) -> BindCredentials {
+    pub fn guarded(&self, credentials: BindCredentials) -> BindCredentials {
+        self.guarded_since(credentials, Instant::now())
+    }
+
+    /// The same for credentials that were `accepted` earlier, perhaps by another node. A later refusal still counts.
+    pub fn guarded_since(
+        &self,
+        mut credentials: BindCredentials,
+        accepted: Instant,
+    ) -> BindCredentials {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_used = |gate: &Weak<BindGate>| gate.strong_count() > 0;
         if all.gates.len() >= SWEEP_MIN.max(2 * all.swept) {
@@ -87,7 +97,11 @@ impl BindGates {
             gates.push(Arc::downgrade(&gate));
             gate
         });
-        *gate.history() = BindHistory::default();
+        let mut history = gate.history();
+        if history.refusal.as_ref().is_none_or(|it| it.0 <= accepted) {
+            *history = BindHistory::default();
+        }
+        drop(history);
         credentials.gate = Some(gate);
         credentials
     }

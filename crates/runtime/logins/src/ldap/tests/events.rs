@@ -1,5 +1,7 @@
 //! What happens in a directory while its users are connected.
 
+use broker::bytes::{ByteReader, ByteWriter};
+
 use super::*;
 
 const BY_NAME: &str = "resource_query = '{in_group, \"cn=${name}\"}'\n";
@@ -134,4 +136,69 @@ async fn a_slow_directory_gets_an_old_password_twice_at_most() {
     gate.record(&Err("wrong".to_owned()));
     drop(in_flight);
     assert_eq!(third.await.err(), Some("wrong".to_owned()));
+}
+
+fn moved(decider: &Arc<dyn crate::Decider>, to: &LdapBackend) -> Arc<dyn crate::Decider> {
+    let (state, address) = (decider.export().unwrap(), [127, 0, 0, 1].into());
+    to.import_decider("ann", address, &state).unwrap()
+}
+
+#[tokio::test]
+async fn another_node_goes_on_with_the_facts_of_a_login() {
+    let directory = ChangingDirectory::start().await;
+    let query = r#"{'and', [{exists, "cn=a"}, {in_group, "cn=b"}, {in_group_nested, "UID=Ann, dc=x"},
+        {equals, {attribute, "cn=c", "uid"}, "ann"}, {in_group, "cn=${name}"}]}"#;
+    let settings = format!("{BY_PATTERN}group_base = 'dc=x'\nresource_query = '''{query}'''");
+    let [first, second] = [0; 2].map(|_| backend(&[&directory.server], &settings));
+    let original = decider(&first).await;
+    assert_eq!(may_read(Arc::clone(&original), "known").await, Ok(true));
+    directory.refuse(None);
+    let moved = moved(&original, &second);
+    assert_eq!(may_read(Arc::clone(&moved), "known").await, Ok(true));
+    assert_eq!(directory.server.count(), 0);
+    assert_eq!(may_read(moved, "new").await, Ok(true));
+    assert_eq!(directory.server.count(), 2, "a bind and a search");
+}
+
+#[tokio::test]
+async fn a_password_moves_only_if_queries_are_made_as_the_user() {
+    let directory = ChangingDirectory::start().await;
+    for (account, has_password) in [
+        ("", true),
+        ("query_dn = 'cn=q'\nquery_password = 'p'", false),
+    ] {
+        let settings = format!("{BY_PATTERN}{BY_NAME}{account}");
+        let backend = backend(&[&directory.server], &settings);
+        let state = decider(&backend).await.export().unwrap();
+        assert_eq!(state.windows(3).any(|it| it == b"old"), has_password);
+        let import = |end| backend.import_decider("ann", [127, 0, 0, 1].into(), &state[..end]);
+        assert!((0..state.len()).all(|end| import(end).is_none()));
+    }
+}
+
+#[tokio::test]
+async fn only_a_newer_login_lets_another_node_send_a_refused_password_again() {
+    let directory = ChangingDirectory::start().await;
+    let settings = format!("{BY_PATTERN}{BY_NAME}");
+    let [first, second] = [0; 2].map(|_| backend(&[&directory.server], &settings));
+    let cached = decider(&first).await;
+    directory.refuse(Some("data 52e"));
+    let mut connections = Vec::new();
+    for _ in 0..3 {
+        // The state begins with the age of the login. An hour leaves no doubt about the order.
+        let (state, mut older) = (cached.export().unwrap(), Vec::new());
+        let mut reader = ByteReader::new(&state);
+        older.put_number(reader.number().unwrap() + 3_600_000_000);
+        older.extend(reader.rest());
+        let connection = second.import_decider("ann", [127, 0, 0, 1].into(), &older);
+        let connection = connection.unwrap();
+        let answer = may_read(Arc::clone(&connection), "q").await;
+        assert!(matches!(answer, Err(BackendFailure::Lapsed(_))));
+        connections.push(connection);
+    }
+    assert_eq!(directory.server.count(), 1);
+
+    directory.refuse(None);
+    moved(&decider(&first).await, &second);
+    assert_eq!(may_read(connections.remove(0), "q").await, Ok(true));
 }
