@@ -38,6 +38,8 @@ pub enum NoteTag {
     /// The bytes that histories must give up for its disk, and from machine version 5 on those that topics must and its
     /// applied entry: 8 bytes each, little endian.
     DiskShortage = 25,
+    /// Digests of its login backends for clients, if it has any.
+    Logins = 31,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,6 +55,10 @@ impl ReportNotes {
     pub fn set(&mut self, tag: NoteTag, note: Vec<u8>) {
         assert!(note.len() <= NOTE_BYTES_MAX, "{tag:?} is too long");
         self.0.insert(tag as u8, note);
+    }
+
+    pub fn remove(&mut self, tag: NoteTag) {
+        self.0.remove(&(tag as u8));
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {

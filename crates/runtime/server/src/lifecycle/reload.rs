@@ -18,6 +18,7 @@ use broker::topology::UserOrigin;
 use config::{PasswordRule, ServerConfig};
 use logins::LoginService;
 
+use crate::auth::access::EndRevokedLogins;
 use crate::auth::remote_logins::{NamedUsers, RemoteLogins, admit_any};
 use crate::error::ServerError;
 use crate::lifecycle::startup_lock::check_users;
@@ -150,7 +151,7 @@ impl Reloader {
             }
         };
         self.logins.install(chains);
-        // Fails without the lead, and then the node has no logins.
+        // Fails only if the event loop has ended.
         let _ = self.handle.tell(EndRevokedLogins);
         crate::logs::report::logins(&config.logins);
         if self.config.cluster.is_some() {
@@ -210,20 +211,6 @@ impl Reloader {
             tracing::error!("not changed: {}", refusal.text(&WORDS));
         }
         Ok(())
-    }
-}
-
-/// Ends the connections of the login backends whose settings have changed.
-struct EndRevokedLogins;
-
-impl LoopQuery for EndRevokedLogins {
-    type Answer = ();
-
-    fn answer(self, view: &mut LoopView<'_>) {
-        let count = view.event_loop.end_revoked_logins();
-        if count > 0 {
-            tracing::info!("connections that end because their login backend has changed: {count}");
-        }
     }
 }
 

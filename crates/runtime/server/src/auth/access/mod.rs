@@ -2,6 +2,7 @@
 //!
 //! - `authenticator`: the stored users, and the networks that need no credentials.
 //! - `outside`: logins by a chain of backends. [`chained`] has what the HTTP API shares of that.
+//! - `worker_logins`: the questions and new tokens of the connections that workers serve.
 //!
 //! A password that needs a slow hash is checked by another thread (`pending_logins`). Simulations have
 //! none: there, every login is answered at once.
@@ -11,6 +12,7 @@ pub mod chained;
 mod outside;
 #[cfg(test)]
 mod tests;
+mod worker_logins;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
@@ -36,8 +38,11 @@ use crate::reactor::ServerEventLoop;
 use crate::reactor::frontend_panics::FrontendPanics;
 use crate::setup::default_logins::is_secured;
 use authenticator::Authenticator;
+use outside::LoginOrigin;
 
 pub use outside::{DeviceNames, OutsideBackends};
+pub use worker_logins::LoginWorkers;
+pub(crate) use worker_logins::{EndRevokedLogins, WorkerLogins};
 
 pub const DISABLED: &str = "the user is disabled";
 
@@ -183,7 +188,8 @@ impl AccessRules {
         let is_right = is_right && chained::stored_hash(topology, &login.name) == login.stored_hash;
         match self.chain() {
             Some(chain) => {
-                authenticator.run_chain(&chain, session, &peer, credentials, is_right, login.device)
+                let origin = LoginOrigin::reactor(session);
+                authenticator.run_chain(&chain, origin, &peer, credentials, is_right, login.device)
             }
             None => Login::Finished(authenticator.decide(&peer, credentials, |_| is_right)),
         }

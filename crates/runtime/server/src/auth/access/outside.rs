@@ -16,17 +16,34 @@ use super::authenticator::{
     ACTIVEMQ_ONLY, Authenticator, HTTP_ONLY, NO_STORED_USERS, is_of_activemq,
 };
 use super::chained::{self, StoredPassword};
+use super::worker_logins::{LoginWorkers, WorkerLoginNews, WorkerReply};
 use super::{LoginRefusal, finish_login};
 use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
 use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 /// The backends, and the way back from their thread.
+#[derive(Clone)]
 pub struct OutsideBackends {
     pub service: Arc<LoginService>,
     pub handle: ControlHandle,
     /// The user of the mechanism `ANONYMOUS`. Nothing proves its name, so no backend is asked about it.
     pub anonymous_login_user: String,
+    pub workers: LoginWorkers,
+}
+
+/// The connection that waits for a chain.
+pub(super) struct LoginOrigin {
+    session: SessionId,
+    /// `None` if the reactor has its front end.
+    worker: Option<WorkerReply>,
+}
+
+impl LoginOrigin {
+    pub fn reactor(session: SessionId) -> LoginOrigin {
+        let worker = None;
+        LoginOrigin { session, worker }
+    }
 }
 
 /// What an MQTT client sends besides its credentials.
@@ -96,18 +113,40 @@ impl Authenticator<'_> {
             | Credentials::Signature { .. }
             | Credentials::Unreadable => return None,
         };
-        let login = own.run_chain(&chain, session, peer, credentials, is_right, device);
+        let origin = LoginOrigin::reactor(session);
+        let login = own.run_chain(&chain, origin, peer, credentials, is_right, device);
         if matches!(login, Login::Pending) {
             pending.pause(session);
         }
         Some(login)
     }
 
+    /// Checks the new secret of a connection that a worker of this node serves.
+    pub(super) fn renew_at_worker(
+        &self,
+        session: SessionId,
+        worker: &WorkerReply,
+        peer: &Peer,
+        (name, password): (&str, &[u8]),
+    ) -> Login {
+        // A reload has removed the backend, and the connection ends.
+        let Some(chain) = self.rules.chain() else {
+            return Login::Finished(Err(Denied::default()));
+        };
+        let passwords = &self.rules.passwords;
+        let attempt = PasswordAttempt::new(self.topology, name, password);
+        let is_right = chained::check_fast(&chain, passwords, attempt) == Some(true);
+        let worker = Some(worker.clone());
+        let origin = LoginOrigin { session, worker };
+        let credentials = Credentials::Password { name, password };
+        self.run_chain(&chain, origin, peer, credentials, is_right, None)
+    }
+
     /// The credentials are a certificate or a password. `is_right`: they prove the stored user, if there is one.
     pub(super) fn run_chain(
         &self,
         chain: &Chain,
-        session: SessionId,
+        origin: LoginOrigin,
         peer: &Peer,
         credentials: Credentials<'_>,
         is_right: bool,
@@ -149,7 +188,7 @@ impl Authenticator<'_> {
         chain.start(request, move |result| {
             // Fails only if the event loop has ended.
             let _ = handle.tell(FinishedChain {
-                session,
+                origin,
                 peer,
                 name,
                 password,
@@ -198,7 +237,7 @@ impl Authenticator<'_> {
 
 /// The answer of a chain.
 struct FinishedChain {
-    session: SessionId,
+    origin: LoginOrigin,
     peer: Peer,
     /// As the client has sent it.
     name: String,
@@ -212,12 +251,16 @@ impl LoopQuery for FinishedChain {
     // A guess counts even if its connection has ended with the lead.
     const NEEDS_LEAD: bool = false;
 
-    fn answer(self, view: &mut LoopView<'_>) {
-        let (event_loop, session) = (&mut *view.event_loop, self.session);
+    fn answer(mut self, view: &mut LoopView<'_>) {
+        let (event_loop, session) = (&mut *view.event_loop, self.origin.session);
+        let worker = self.origin.worker.take();
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
         let authenticator = event_loop.access.authenticator(session, topology, now);
         let result = authenticator.after(self.guess).finish_chain(self);
-        finish_login(event_loop, session, result);
+        match worker {
+            Some(worker) => worker.send(WorkerLoginNews::Renewed(session, result)),
+            None => finish_login(event_loop, session, result),
+        }
     }
 }
 

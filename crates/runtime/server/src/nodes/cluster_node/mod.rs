@@ -6,6 +6,7 @@
 //! Invariant: a member whose log cannot continue has no links until it has a new id.
 
 mod agreement;
+mod backends;
 mod codes;
 mod copies;
 mod damage;
@@ -37,6 +38,7 @@ use engine::{BrokerEngine, EngineRole};
 use gateway::frontend::Alarms;
 use joining::{Affiliation, DirectoryChange, JoinConsent, JoinSettings, Joiner, Supersession};
 use links::{LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret, Links};
+use logins::LoginService;
 use mio::event::Event;
 use mio::{Registry, Waker};
 use store::{Disk, LogShard, LogTime};
@@ -52,6 +54,7 @@ use crate::nodes::shared_settings::{DefinitionsAccess, SettingsKeeper};
 use crate::parts::ServerParts;
 use crate::reactor::PortClosures;
 use crate::reactor::background_job::BackgroundJob;
+use backends::MemberBackends;
 pub use finding::MeetBrokers;
 pub(crate) use finding::guard_group;
 use kept_data::KeptData;
@@ -93,12 +96,14 @@ pub(crate) struct NodeSurroundings<'a> {
     /// Set for RocketMQ's master or slave.
     pub partners: Option<Arc<BrokerPartners>>,
     pub passwords: Arc<PasswordChecker>,
+    pub logins: Arc<LoginService>,
     pub waker: Arc<Waker>,
 }
 
 pub(crate) struct ClusterNode {
     pub settings: SettingsKeeper,
     pub relays: NodeRelays,
+    pub backends: MemberBackends,
     pub forwarding: Arc<Forwarding>,
     name: String,
     /// What `cluster.role` says.
@@ -226,6 +231,7 @@ impl ClusterNode {
             let last = replica.status(since_boot()).last.number();
             HistoryCheck::new(partners, replica, last)
         });
+        let backends = MemberBackends::new(around.logins, around.handle.clone());
         let peer_requests = PeerRequests::new(
             Arc::clone(&joiner),
             around.handle,
@@ -243,6 +249,7 @@ impl ClusterNode {
         Ok(ClusterNode {
             settings,
             relays: NodeRelays::default(),
+            backends,
             forwarding,
             name: cluster.name(),
             kind,
@@ -442,6 +449,10 @@ impl ClusterNode {
         let copies = copies::note(&self.joiner.sent_copies());
         report.notes.set(NoteTag::Copies, copies);
         report.notes.set(NoteTag::KeptData, self.kept.note());
+        match self.backends.note() {
+            Some(note) => report.notes.set(NoteTag::Logins, note),
+            None => report.notes.remove(NoteTag::Logins),
+        }
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         report.wall_clock = LogTime(since_1970.map_or(0, |time| time.as_millis() as u64));
         engine.with_replica(|replica, _| replica.set_report(report.clone(), boot));
@@ -451,6 +462,7 @@ impl ClusterNode {
             self.succession.ask_other_clusters(links, replica);
         }
         if let Some(replica) = engine.replica() {
+            self.backends.follow_leader(replica);
             self.pair_wait
                 .watch(replica, self.links.as_ref(), boot, self.election_timeout);
             if self.history.is_some() && is_slave(replica) {

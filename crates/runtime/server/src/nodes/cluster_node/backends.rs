@@ -1,0 +1,69 @@
+//! Compares the login backends of the members, whose workers serve the users of those backends.
+//!
+//! Such a user moves only to a member with the leader's `[logins]`. A reload that changes a backend ends the connections
+//! of its users at that node. A reload of the leader ends them at all nodes, because it has admitted them.
+
+use std::sync::Arc;
+
+use broker::node::MACHINE_VERSION_SIXTH;
+use cluster::{MemberNumber, NoteTag, Replica};
+use logins::{ChainSummary, LoginService};
+
+use crate::auth::access::EndRevokedLogins;
+use crate::mailbox::ControlHandle;
+
+pub(crate) struct MemberBackends {
+    service: Arc<LoginService>,
+    handle: ControlHandle,
+    /// The last summary of the leader of this term, if that is another member.
+    of_leader: Option<(u64, ChainSummary)>,
+}
+
+impl MemberBackends {
+    pub(super) fn new(service: Arc<LoginService>, handle: ControlHandle) -> MemberBackends {
+        MemberBackends {
+            service,
+            handle,
+            of_leader: None,
+        }
+    }
+
+    /// For this member's report. `None` if it has no outside backend.
+    pub(super) fn note(&self) -> Option<Vec<u8>> {
+        let summary = self.service.summary();
+        (summary != ChainSummary::default()).then(|| summary.encode())
+    }
+
+    /// Whether the workers of a member can serve a user that a backend of this node has admitted.
+    pub fn are_shared_by(&self, member: MemberNumber, replica: &Replica) -> bool {
+        let has_same = |it: ChainSummary| it.has_settings_of(&self.service.summary());
+        replica.machine_version() >= MACHINE_VERSION_SIXTH
+            && (member == replica.number() || reported(member, replica).is_some_and(has_same))
+    }
+
+    /// Revokes the logins that the leader has revoked since the last call.
+    pub(super) fn follow_leader(&mut self, replica: &Replica) {
+        let leader = replica.leader().filter(|it| it.number != replica.number());
+        let Some(summary) = leader.and_then(|it| reported(it.number, replica)) else {
+            return;
+        };
+        let term = replica.term().0;
+        if let Some((_, earlier)) = self.of_leader.take().filter(|it| it.0 == term) {
+            for settings in earlier.revoked_until(&summary) {
+                self.service.revoke(settings);
+                // Fails only if the event loop has ended.
+                let _ = self.handle.tell(EndRevokedLogins);
+            }
+        }
+        self.of_leader = Some((term, summary));
+    }
+}
+
+/// `None` while the member is not connected.
+fn reported(member: MemberNumber, replica: &Replica) -> Option<ChainSummary> {
+    let (_, report) = replica.reports().find(|(it, _)| it.number == member)?;
+    let note = report?.notes.get(NoteTag::Logins);
+    note.map_or(Some(ChainSummary::default()), |it| {
+        ChainSummary::decode(it).ok()
+    })
+}
