@@ -7,6 +7,8 @@ use broker::topology::{AddressSpec, Router};
 const RESERVED_PREFIX: &str = "amq.";
 /// Queues have such a name if their client has left the choice to the server.
 pub const GENERATED_PREFIX: &str = "amq.gen-";
+/// A shovel reads an exchange of its own cluster through a queue with such a name.
+pub const SHOVEL_PREFIX: &str = "amq.shovel-";
 /// Gets copies of all messages while an operator traces them.
 pub const TRACE: &str = "amq.rabbitmq.trace";
 /// Gets a message for each event, such as a new queue or connection.

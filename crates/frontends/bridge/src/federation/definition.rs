@@ -18,7 +18,7 @@ use crate::plan::{LinkOptions, MessageEdit, SourceMessage};
 use crate::uris::EndPlace;
 
 /// Marks the queues and exchanges that a downstream declares for itself.
-pub(super) const INTERNAL_PURPOSE: &str = "x-internal-purpose";
+pub(crate) const INTERNAL_PURPOSE: &str = "x-internal-purpose";
 
 /// An exchange or a queue that can be federated, and has a policy.
 pub(super) struct LocalObject {

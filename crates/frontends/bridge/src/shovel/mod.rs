@@ -7,6 +7,7 @@ mod amqp10_ends;
 mod declaration;
 pub(crate) mod definition;
 mod ends;
+mod exchange_queue;
 mod intakes;
 mod jms_migration;
 pub(crate) mod keys;

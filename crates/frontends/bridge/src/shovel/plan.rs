@@ -5,13 +5,14 @@ use std::sync::Arc;
 use amqp::client::{bind, declare_with, exclusive, passive};
 use amqp::{AmqpValueRef, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
-use broker::topology::{ComponentParameter, Topology};
+use broker::topology::{ComponentParameter, Topology, TopologyChange};
 use declarations::rabbitmq::parameter::cluster_name;
 use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
 
 use super::definition::{DeleteAfter, EndDefinition, EndProtocol, ShovelDefinition};
 use super::ends::prepare_topic;
+use super::exchange_queue::exchange_queue;
 use crate::calls::{CallAnswer, Calls, SourceConsumer};
 use crate::edit::{prepend_to_header, with_cc_renamed, with_header};
 use crate::end::{EndResult, LinkFault, Side, Source, Target};
@@ -108,12 +109,44 @@ impl ShovelPlan {
         self.forward_entry = entry.to_bytes();
     }
 
+    fn declare_exchange_queue(&mut self, calls: &mut Calls, cx: &Context<'_>) {
+        let (shovel, side) = ((&*self.vhost, &*self.parameter), Side::Source as usize);
+        let source = &self.definition.source;
+        match exchange_queue(shovel, source, self.attempts[side], cx.topology) {
+            None => calls.call(&exclusive("")),
+            Some((namespace, spec)) => {
+                self.own_queues[side] = spec.name.to_string();
+                let known = cx.topology.scope(namespace).queue(&spec.name);
+                // A declaration is a use. Attempts that fail before they consume would keep the queue from expiring.
+                if known.is_some_and(|it| !it.spec.implicit) {
+                    self.bind_own_queue(calls);
+                } else {
+                    calls.change(namespace, TopologyChange::DeclareQueue(spec));
+                }
+            }
+        }
+    }
+
+    fn bind_own_queue(&self, calls: &mut Calls) {
+        let EndDefinition { exchange, key, .. } = &self.definition.source;
+        let [exchange, key] = [exchange, key].map(|it| it.as_deref().unwrap_or(""));
+        calls.call(&bind(
+            &self.own_queues[Side::Source as usize],
+            exchange,
+            key,
+        ));
+    }
+
     fn source_answered(&mut self, answer: Option<Method<'_>>, calls: &mut Calls) -> EndResult {
         let source = &self.definition.source;
         let (queue, length) = match (answer, &source.exchange) {
-            (Some(Method::QueueDeclareOk { queue, .. }), Some(exchange)) => {
+            (Some(Method::QueueDeclareOk { queue, .. }), Some(_)) => {
                 self.own_queues[Side::Source as usize] = queue.into();
-                calls.call(&bind(queue, exchange, source.key.as_deref().unwrap_or("")));
+                self.bind_own_queue(calls);
+                return Ok(());
+            }
+            (None, Some(_)) => {
+                self.bind_own_queue(calls);
                 return Ok(());
             }
             (Some(Method::QueueBindOk), Some(_)) => {
@@ -209,7 +242,7 @@ impl LinkPlan for ShovelPlan {
             (Side::Source, None, None) if self.definition.is_static => {
                 calls.call(&passive(own_queue))
             }
-            (Side::Source, None, _) => calls.call(&exclusive("")),
+            (Side::Source, None, _) => self.declare_exchange_queue(calls, cx),
             (Side::Target, None, None | Some("")) => calls.ready(),
             (Side::Target, None, Some(exchange)) => calls.call(&Method::ExchangeDeclare {
                 exchange,

@@ -2,6 +2,7 @@
 
 mod amqp_client;
 mod clock;
+mod exchange_queue;
 mod fuzz_corpus;
 mod memory;
 mod shovel_definitions;

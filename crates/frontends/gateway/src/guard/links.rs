@@ -10,7 +10,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::record::Envelope;
 use broker::topology::{Address, BindingTargetName, Topology, TopologyChange};
 use declarations::forbidden::Forbidden;
-use declarations::predeclared::GENERATED_PREFIX;
+use declarations::predeclared::{GENERATED_PREFIX, SHOVEL_PREFIX};
 use declarations::resource::Resource;
 
 use super::{Exception, PermittedCommand, Rights, SendPermit, StoredRights};
@@ -149,8 +149,8 @@ fn namespace_of(command: &Command, topology: &Topology) -> Option<NamespaceId> {
     Some(topology.address_by_id(partition.address)?.spec.namespace)
 }
 
-/// A shovel reads an exchange through an exclusive queue that the broker names: [`Waiver::OwnQueue`]. `None` for
-/// another command.
+/// A shovel reads an exchange through a queue that the broker names: [`Waiver::OwnQueue`]. It is exclusive, or in a
+/// cluster declared by the shovel's creator. `None` for another command.
 ///
 /// [`Waiver::OwnQueue`]: super::Waiver::OwnQueue
 fn check_own_queue(
@@ -173,9 +173,12 @@ fn check_own_queue(
         },
         _ => return None,
     };
-    let is_own = spec.owner == Some(session)
-        && spec.name.starts_with(GENERATED_PREFIX)
-        && spec.options.dead_letter.is_none();
+    let is_exclusive = spec.owner == Some(session) && spec.name.starts_with(GENERATED_PREFIX);
+    let is_of_creator = spec.name.starts_with(SHOVEL_PREFIX)
+        && rights
+            .user()
+            .is_some_and(|it| spec.declared_by.as_ref() == Some(it.id()));
+    let is_own = (is_exclusive || is_of_creator) && spec.options.dead_letter.is_none();
     let check = |(source, key): (&Arc<str>, &Arc<str>)| {
         rights.check(Action::Read, Resource::Address(source), cx)?;
         rights.check_key(Action::Read, source, key, cx)
