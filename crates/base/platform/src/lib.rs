@@ -109,6 +109,10 @@ pub trait Platform: Sync {
     fn peer_user(&self, socket: BorrowedFd<'_>) -> Option<u32>;
     /// Breaks a TCP connection whose peer takes no data for this long.
     fn limit_unread_time(&self, _socket: BorrowedFd<'_>, _time: Duration) {}
+    /// A TCP socket takes no more output while this much is unsent. What is on its way does not count.
+    fn limit_unsent_bytes(&self, _socket: BorrowedFd<'_>, _bytes: u32) {}
+    /// The buffer of a TCP socket for unread input takes this much memory, and no longer grows.
+    fn fix_receive_buffer(&self, _socket: BorrowedFd<'_>, _bytes: u32) {}
     /// Fails with `AddrInUse` if `bind` could succeed although another server has the port at an overlapping address.
     fn check_overlap(&self, at: SocketAddr) -> io::Result<()>;
 

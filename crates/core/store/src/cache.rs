@@ -16,6 +16,7 @@ pub(crate) struct TailCache {
     /// Per shard, the first entry that is evicted only beyond `kept_bytes_max`.
     kept: Vec<LogIndex>,
     kept_bytes_max: usize,
+    kept_limit_bytes: usize,
     /// Per shard, the newest consecutive entries that were evicted because nobody needs them.
     unneeded: Vec<Range<LogIndex>>,
 }
@@ -28,8 +29,14 @@ impl TailCache {
             bytes_max,
             kept: vec![LogIndex::MAX; 128],
             kept_bytes_max,
+            kept_limit_bytes: usize::MAX,
             unneeded: vec![LogIndex::ZERO..LogIndex::ZERO; 128],
         }
+    }
+
+    /// Lowers the budget for kept entries, until the next call.
+    pub fn limit_kept(&mut self, bytes: usize) {
+        self.kept_limit_bytes = bytes;
     }
 
     pub fn keep_from(&mut self, shard: LogShard, index: LogIndex) {
@@ -72,7 +79,7 @@ impl TailCache {
             let is_evictable = |entry: &LogEntry| {
                 let is_kept = entry.index() >= self.kept[entry.shard().number() as usize];
                 entry.index() <= durable(entry.shard())
-                    && (!is_kept || self.bytes > self.kept_bytes_max)
+                    && (!is_kept || self.bytes > self.kept_bytes_max.min(self.kept_limit_bytes))
             };
             let oldest = self
                 .shards

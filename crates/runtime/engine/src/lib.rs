@@ -60,6 +60,7 @@ use broker::event::{
     Effects, Event, OrphanedMessages, PageSlot, Records, ReportedChange, ShardEntry,
 };
 use broker::id::{Index, Millis, SessionId, ShardId};
+use broker::memory::BufferLimits;
 use broker::node::{Node, PublisherPace};
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::TimelineRecorder;
@@ -269,9 +270,25 @@ impl BrokerEngine {
     }
 
     /// The caller reads from no client above this many [`BrokerEngine::unsynced_bytes`]. So that it rarely comes to
-    /// that, the publishers to the log are held above half of it.
+    /// that, the publishers to the log are held above half of it. A small limit of memory lowers it.
     pub fn set_unsynced_limit(&mut self, bytes: usize) {
-        self.unsynced_limit = bytes;
+        self.unsynced_limit = bytes.min(self.buffer_limits().unsynced);
+    }
+
+    #[inline]
+    fn buffer_limits(&self) -> BufferLimits {
+        self.node.topology().memory().buffer_limits()
+    }
+
+    /// Fits the caches and the window of replication to the limit of memory. Must be called in each turn of a lead.
+    #[inline]
+    pub fn fit_buffers(&mut self) {
+        let limits = self.buffer_limits();
+        self.node.limit_awaited_records(limits.awaited_records);
+        if let Some(member) = &mut self.member {
+            member.replica.limit_window(limits.replication_window);
+            self.records.store.limit_kept_tail(limits.kept_entries);
+        }
     }
 
     fn is_log_behind(&self) -> bool {
@@ -282,6 +299,7 @@ impl BrokerEngine {
     /// that: otherwise it would stop all clients until it is written.
     #[inline]
     pub fn is_disk_behind(&self, bytes_max: usize) -> bool {
+        let bytes_max = bytes_max.min(self.unsynced_limit);
         let exempt = || {
             let logged = self.unsynced.iter().map(|(_, bytes)| *bytes);
             let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);

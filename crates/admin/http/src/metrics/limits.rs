@@ -19,7 +19,7 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
     let help = "Estimated memory that clients make the server keep, by kind";
     out.begin((PREFIX, "memory_held_bytes"), Gauge, help);
     for kind in MemoryKind::ALL {
-        let bytes = topology.memory().bytes_of(kind);
+        let bytes = topology.memory().reported_bytes(kind);
         out.sample(&[("kind", kind.name())], bytes as f64)?;
     }
     let help = "Virtual hosts whose publishers are blocked by their limit of stored bytes";

@@ -162,6 +162,16 @@ impl Platform for Linux {
         let _ = sockopt::set_tcp_user_timeout(socket, time_ms);
     }
 
+    fn limit_unsent_bytes(&self, socket: BorrowedFd<'_>, bytes: u32) {
+        // Fails only for a socket that is broken already.
+        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(bytes);
+    }
+
+    fn fix_receive_buffer(&self, socket: BorrowedFd<'_>, bytes: u32) {
+        // The kernel doubles the number.
+        let _ = sockopt::set_socket_recv_buffer_size(socket, bytes as usize / 2);
+    }
+
     /// The kernel refuses such a port itself.
     fn check_overlap(&self, _at: SocketAddr) -> io::Result<()> {
         Ok(())

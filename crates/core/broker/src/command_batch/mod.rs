@@ -41,11 +41,15 @@ use std::ops::Range;
 use message_batch::BatchSize;
 
 use crate::id::{SessionId, ShardId, Token};
+use crate::memory::{TransitCharge, WorkerTransit};
 use crate::per_shard::PerShard;
 use crate::record::Envelope;
 use crate::topology::Hold;
 use crate::work::WorkAccount;
 use crate::workers::PublishNumbers;
+
+/// The memory of a command and the head of its message.
+const COMMAND_BYTES: usize = 128;
 
 /// All commands of one reactor iteration.
 #[derive(Debug, Default)]
@@ -76,6 +80,8 @@ pub struct CommandBatch {
     uploads: Option<Box<uploads::BatchUploads>>,
     /// `None` if no event loop collects this batch.
     work: Option<WorkAccount>,
+    /// Set if a worker has collected it.
+    transit: Option<TransitCharge>,
 }
 
 /// A message to store, already routed.
@@ -168,6 +174,17 @@ impl CommandBatch {
     pub fn record_bytes(&self) -> usize {
         let batches = self.batches.values().flatten();
         batches.map(MessageBatch::bytes).sum()
+    }
+
+    /// Charges its present size to a worker, until it is executed or dropped.
+    pub fn charge_transit(&mut self, worker: &WorkerTransit) {
+        let bytes = self.record_bytes() + self.commands.len() * COMMAND_BYTES;
+        (self.transit.get_or_insert_with(|| worker.charge())).set(bytes);
+    }
+
+    /// For an owner that keeps the commands in another form.
+    pub fn take_transit(&mut self) -> Option<TransitCharge> {
+        self.transit.take()
     }
 
     pub(crate) fn head(&self, shard: ShardId, copy: BatchSlot) -> &MessageHead {

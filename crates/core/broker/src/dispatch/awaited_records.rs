@@ -14,7 +14,8 @@ use crate::id::{MessageRef, Millis, Position, QueueId};
 
 /// How long a record stays after its load, and a mark after a receiver has waited for it.
 pub(super) const KEPT_MS: u64 = 30_000;
-/// The total size of the records; exceeded only by a single one. Earlier records keep their place.
+/// The total size of the records, unless the memory is small; exceeded only by a single one. Earlier records keep their
+/// place.
 const BYTES_MAX: u64 = 32 << 20;
 /// A small record keeps the buffer of its neighbours in memory.
 const RECORD_BYTES_MIN: u32 = 64 << 10;
@@ -24,6 +25,8 @@ const RECORD_BYTES_MIN: u32 = 64 << 10;
 pub(super) struct AwaitedRecords {
     records: BTreeMap<QueueId, AwaitedRecord>,
     bytes: u64,
+    /// Replaces [`BYTES_MAX`].
+    bytes_max: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +39,15 @@ struct AwaitedRecord {
 }
 
 impl AwaitedRecords {
+    pub fn set_limit(&mut self, bytes: u64) {
+        self.bytes_max = Some(bytes.min(BYTES_MAX));
+    }
+
     /// A queue waits for this record, instead of an earlier one.
     pub fn insert(&mut self, queue: QueueId, position: Position, message: MessageRef, size: u32) {
         self.remove(queue);
         let bytes = u64::from(size.max(RECORD_BYTES_MIN));
-        if self.records.is_empty() || self.bytes + bytes <= BYTES_MAX {
+        if self.records.is_empty() || self.bytes + bytes <= self.bytes_max.unwrap_or(BYTES_MAX) {
             self.bytes += bytes;
             let record = AwaitedRecord {
                 position,

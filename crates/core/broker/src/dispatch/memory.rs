@@ -16,6 +16,8 @@ use crate::memory::{MemoryCharge, MemoryKind};
 use crate::shard_state::ShardState;
 use crate::topology::Topology;
 
+const DELIVERIES: Limit =
+    Limit::set_by("unacknowledged deliveries in memory", "limits.memory_bytes");
 const CONSUMER_BYTES: u64 = 450;
 /// The place of a filter in the index of parked consumers.
 const PARKED_FILTER_BYTES: u64 = 500;
@@ -89,7 +91,7 @@ impl QueueDispatch {
             let deliveries = found * outstanding as u64 / outstanding.min(SAMPLE_MAX) as u64;
             count
                 .charges
-                .push(holder.charge(MemoryKind::Consumers, deliveries * DELIVERY_BYTES));
+                .push(holder.charge(MemoryKind::Deliveries, deliveries * DELIVERY_BYTES));
             if deliveries > UNPAUSED_MAX {
                 count.paused.push(session);
             }
@@ -98,14 +100,14 @@ impl QueueDispatch {
         count.paused.retain(|session| {
             account
                 .of_session(*session)
-                .is_some_and(|it| it.admits(MemoryKind::Consumers, it.bytes() / 8).is_err())
+                .is_some_and(|it| it.admits(MemoryKind::Deliveries, it.bytes() / 8).is_err())
         });
         for session in count
             .paused
             .iter()
             .filter(|it| resumed.binary_search(it).is_err())
         {
-            topology.limit_met(*session, Limit::MEMORY);
+            topology.limit_met(*session, DELIVERIES);
         }
         resumed.retain(|session| count.paused.binary_search(session).is_err());
         self.has_paused_sessions = !count.paused.is_empty();
@@ -124,6 +126,10 @@ pub(crate) struct DispatchMemory {
 }
 
 impl Dispatch {
+    pub(crate) fn limit_awaited_records(&mut self, bytes: usize) {
+        self.awaited.set_limit(bytes as u64);
+    }
+
     /// The charge ends with the consumer.
     pub(crate) fn charge_consumer(&mut self, consumer: ConsumerId, charge: Option<MemoryCharge>) {
         if let Some(attached) = self.consumers.get_mut(&consumer) {

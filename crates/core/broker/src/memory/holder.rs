@@ -11,7 +11,9 @@ use crate::id::{NamespaceId, SessionId};
 
 /// A holder may grow while its bytes and those of its user together are at most this multiple of the free memory.
 const GROWTH_FACTOR: u64 = 16;
-/// Uploads can wait, so they stop long before anything of their user is refused.
+/// What can wait stops long before anything of its user is refused.
+const INPUT_FACTOR: u64 = 8;
+const DELIVERY_FACTOR: u64 = 4;
 const UPLOAD_FACTOR: u64 = 2;
 /// A connection with less than this may use the reserve.
 const SMALL_CONNECTION_BYTES: u64 = 256 << 10;
@@ -19,19 +21,25 @@ const SMALL_CONNECTION_BYTES: u64 = 256 << 10;
 /// What a charge is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemoryKind {
-    /// A connection, its unread input, and what its protocol keeps.
+    /// A connection, and what its protocol keeps.
     Connections,
     /// Large messages that are being received, and the copy that storing needs.
     Uploads,
     /// What sockets have not taken.
     Output,
-    /// The broker's consumers, with their filters and unacknowledged deliveries.
+    /// The broker's consumers, with their filters.
     Consumers,
     /// Queues, exchanges, bindings and whatever else outlasts a connection.
     Stored,
+    /// Input that is not executed yet, and is too short for an upload.
+    Input,
+    /// Deliveries that are not acknowledged.
+    Deliveries,
 }
 
 impl MemoryKind {
+    pub(super) const COUNT: usize = MemoryKind::Deliveries as usize + 1;
+    /// The kinds that operators see. Input counts for connections there, and deliveries for consumers.
     pub const ALL: [MemoryKind; 5] = [
         MemoryKind::Connections,
         MemoryKind::Uploads,
@@ -42,10 +50,10 @@ impl MemoryKind {
 
     pub fn name(self) -> &'static str {
         match self {
-            MemoryKind::Connections => "connections",
+            MemoryKind::Connections | MemoryKind::Input => "connections",
             MemoryKind::Uploads => "uploads",
             MemoryKind::Output => "output",
-            MemoryKind::Consumers => "consumers",
+            MemoryKind::Consumers | MemoryKind::Deliveries => "consumers",
             MemoryKind::Stored => "stored",
         }
     }
@@ -141,11 +149,22 @@ impl MemoryHolder {
     /// Whether it may grow by `bytes` of this kind.
     #[inline]
     pub fn admits(&self, kind: MemoryKind, bytes: u64) -> Result<(), MemoryShortage> {
+        let user = &*self.0.user_bytes;
         let fits = match kind {
+            MemoryKind::Deliveries => {
+                self.is_below(kind, DELIVERY_FACTOR, bytes)
+                    && self.leaves_as_much(kind, &user.deliveries, bytes)
+                    || self.may_use_reserve(kind, bytes)
+            }
+            MemoryKind::Input => {
+                self.is_below(kind, INPUT_FACTOR, bytes)
+                    && self.leaves_as_much(kind, &user.input, bytes)
+                    || self.may_use_reserve(kind, bytes)
+            }
             MemoryKind::Uploads => self.is_below(kind, UPLOAD_FACTOR, bytes),
             MemoryKind::Stored => self.is_below(kind, GROWTH_FACTOR, bytes),
             MemoryKind::Connections | MemoryKind::Output | MemoryKind::Consumers => {
-                self.is_below(kind, GROWTH_FACTOR, bytes) || self.may_use_reserve(bytes)
+                self.is_below(kind, GROWTH_FACTOR, bytes) || self.may_use_reserve(kind, bytes)
             }
         };
         fits.then_some(()).ok_or(MemoryShortage)
@@ -163,7 +182,8 @@ impl MemoryHolder {
 
     /// Whether it has twice as much as [`MemoryHolder::admits`] allows for the memory that is free.
     pub fn is_overdrawn(&self) -> bool {
-        !self.is_below(MemoryKind::Connections, 2 * GROWTH_FACTOR, 0) && !self.may_use_reserve(0)
+        let kind = MemoryKind::Connections;
+        !self.is_below(kind, 2 * GROWTH_FACTOR, 0) && !self.may_use_reserve(kind, 0)
     }
 
     #[inline]
@@ -172,23 +192,38 @@ impl MemoryHolder {
         self.weight(kind).saturating_add(more) < left.saturating_mul(factor)
     }
 
+    /// Whether more memory stays free than its user has of one kind.
+    fn leaves_as_much(&self, kind: MemoryKind, of_user: &AtomicU64, more: u64) -> bool {
+        let left = self.0.account.free_bytes(kind).saturating_sub(more);
+        of_user.load(Relaxed).saturating_add(more) < left
+    }
+
     #[inline]
     fn weight(&self, kind: MemoryKind) -> u64 {
-        let mut user_bytes = self.user_bytes();
-        if kind != MemoryKind::Uploads {
-            // Uploads and output are slowed instead. A stalled consumer must not get its user's other clients refused.
-            user_bytes = user_bytes.saturating_sub(self.0.user_bytes.passing.load(Relaxed));
-        }
-        user_bytes + self.bytes()
+        // Input and output are slowed instead. A stalled consumer must not get its user's other clients refused.
+        let user = &*self.0.user_bytes;
+        let slowed = match kind {
+            MemoryKind::Uploads => 0,
+            MemoryKind::Input => user.passing.load(Relaxed),
+            MemoryKind::Connections
+            | MemoryKind::Output
+            | MemoryKind::Consumers
+            | MemoryKind::Stored
+            | MemoryKind::Deliveries => user.passing.load(Relaxed) + user.input.load(Relaxed),
+        };
+        self.user_bytes().saturating_sub(slowed) + self.bytes()
     }
 
     /// Small connections can always use a sixteenth of the limit. So clients can log in, consume and delete, even if
-    /// stored objects or the measured size leave nothing free.
+    /// stored objects or the measured size leave nothing free. What can wait uses it up only for its own kind.
     #[cold]
-    fn may_use_reserve(&self, more: u64) -> bool {
+    fn may_use_reserve(&self, kind: MemoryKind, more: u64) -> bool {
         let account = &self.0.account;
-        let used =
+        let mut used =
             account.bytes_of(MemoryKind::Connections) + account.bytes_of(MemoryKind::Consumers);
+        if matches!(kind, MemoryKind::Input | MemoryKind::Deliveries) {
+            used += account.bytes_of(kind);
+        }
         let limit = account.limit_bytes().unwrap_or(u64::MAX);
         let is_small_user = self.user_bytes() < limit / 64 && account.charged_bytes() < limit;
         self.bytes().saturating_add(more) <= SMALL_CONNECTION_BYTES
@@ -260,8 +295,15 @@ impl MemoryCharge {
         // The additions wrap, so this also subtracts.
         let difference = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
         let (holder, account) = (&*self.holder.0, &*self.holder.0.account.0);
-        if matches!(self.kind, MemoryKind::Uploads | MemoryKind::Output) {
-            holder.user_bytes.passing.fetch_add(difference, Relaxed);
+        let user = &*holder.user_bytes;
+        let part = match self.kind {
+            MemoryKind::Uploads | MemoryKind::Output => Some(&user.passing),
+            MemoryKind::Input => Some(&user.input),
+            MemoryKind::Deliveries => Some(&user.deliveries),
+            MemoryKind::Connections | MemoryKind::Consumers | MemoryKind::Stored => None,
+        };
+        if let Some(part) = part {
+            part.fetch_add(difference, Relaxed);
         }
         for sum in [
             &holder.bytes,

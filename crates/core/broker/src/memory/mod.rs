@@ -11,6 +11,9 @@
 //! holder may grow while it has at most a multiple of the memory that is still free. So the largest holder stops first,
 //! a user that is alone gets nearly everything, and the rest is there for the next one. No holders are compared.
 //!
+//! What can wait has a lower multiple, so deliveries and input stop before a request is refused. Buffers without a holder
+//! have [parts of the limit](BufferLimits).
+//!
 //! # Invariants
 //!
 //! - Each sum is that of the charges that exist.
@@ -22,10 +25,12 @@
 //! threads charge, too, so the sums are atomic, and a report may show them at slightly different times.
 
 mod blocked;
+mod buffers;
 mod holder;
 mod report;
 #[cfg(test)]
 mod tests;
+mod transit;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,9 +40,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crate::id::{NamespaceId, SessionId};
 pub use blocked::{BlockCause, BlockedPublishers};
+pub use buffers::BufferLimits;
 use holder::HolderSums;
 pub use holder::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 pub use report::{ConnectionMemory, MemoryReport};
+pub use transit::{TransitCharge, WorkerTransit};
 
 /// A lower limit is meant to block publishers, and must not stop consumers.
 pub const MEMORY_LIMIT_MIN: u64 = 64 << 20;
@@ -53,8 +60,11 @@ struct AccountSums {
     /// 0 without a limit.
     limit_bytes: AtomicU64,
     charged_bytes: AtomicU64,
-    kind_bytes: [AtomicU64; MemoryKind::ALL.len()],
+    kind_bytes: [AtomicU64; MemoryKind::COUNT],
     message_bytes: AtomicU64,
+    transit_bytes: AtomicU64,
+    /// The number of [`WorkerTransit`]s.
+    workers: AtomicU64,
     resident_bytes: AtomicU64,
     index: Mutex<HolderIndex>,
 }
@@ -76,8 +86,10 @@ struct SharedSum {
 #[derive(Debug, Default)]
 struct SummedBytes {
     all: AtomicU64,
-    /// The part that is uploads and output. Counted only for users.
+    /// The part that is uploads and output. This and the following parts are counted only for users.
     passing: AtomicU64,
+    input: AtomicU64,
+    deliveries: AtomicU64,
 }
 
 impl MemoryAccount {
@@ -123,10 +135,19 @@ impl MemoryAccount {
         self.bytes_of(MemoryKind::Uploads) + self.bytes_of(MemoryKind::Output)
     }
 
+    /// The bytes of the messages that have no holder, with those in [transit](WorkerTransit).
+    fn message_bytes(&self) -> u64 {
+        self.0.message_bytes.load(Relaxed) + self.0.transit_bytes.load(Relaxed)
+    }
+
     /// Whether so little is charged that every holder may grow by a small amount.
     #[inline]
     pub fn has_plenty(&self) -> bool {
-        let is_far = |limit| self.charged_bytes() < limit / 8 && !self.is_process_too_large();
+        let is_far = |limit| {
+            self.charged_bytes() < limit / 8
+                && !self.is_process_too_large()
+                && !self.is_transit_full()
+        };
         self.limit_bytes().is_none_or(is_far)
     }
 
@@ -143,7 +164,7 @@ impl MemoryAccount {
         };
         let overhead = (limit / 4).min(OVERHEAD_BYTES_MAX);
         // Messages use half of the overhead first. Beyond half of the limit, they are left to the memory alarm.
-        let messages = self.0.message_bytes.load(Relaxed);
+        let messages = self.message_bytes();
         let uncharged = overhead.max((overhead / 2 + messages).min(limit / 2));
         let passing = self.passing_bytes();
         let room = (limit - uncharged).saturating_sub(self.charged_bytes().saturating_sub(passing));

@@ -31,6 +31,13 @@ pub struct ConnectionMemory {
 }
 
 impl MemoryAccount {
+    /// The bytes of one of [`MemoryKind::ALL`], with those of the kinds that count for it.
+    pub fn reported_bytes(&self, kind: MemoryKind) -> u64 {
+        let included = [MemoryKind::Input, MemoryKind::Deliveries].into_iter();
+        let included = included.filter(|it| it.name() == kind.name());
+        included.chain([kind]).map(|it| self.bytes_of(it)).sum()
+    }
+
     /// Each list has at most `count_max` entries. This walks all holders, so call it outside the event loop.
     pub fn report(&self, count_max: usize) -> MemoryReport {
         let users = sums(&self.index().users);
@@ -53,8 +60,8 @@ impl MemoryAccount {
         MemoryReport {
             limit_bytes: self.limit_bytes(),
             charged_bytes: self.charged_bytes(),
-            message_bytes: self.0.message_bytes.load(Relaxed),
-            kinds: MemoryKind::ALL.map(|kind| (kind, self.bytes_of(kind))),
+            message_bytes: self.message_bytes(),
+            kinds: MemoryKind::ALL.map(|kind| (kind, self.reported_bytes(kind))),
             users: largest(users, count_max, |it| it.1),
             namespaces: largest(namespaces, count_max, |it| it.1),
             connections: largest(connections.collect(), count_max, |it| it.bytes),

@@ -1,4 +1,4 @@
-use super::MemoryKind::{Connections, Consumers, Output, Stored, Uploads};
+use super::MemoryKind::{Connections, Consumers, Deliveries, Input, Output, Stored, Uploads};
 use super::*;
 
 const MB: u64 = 1 << 20;
@@ -76,4 +76,55 @@ fn a_stalled_consumer_gets_no_other_connection_refused() {
     account.set_resident(401 * MB);
     let _unsent = connect(&account, 1, "ann").charge(Output, 300 * MB);
     assert_eq!(connect(&account, 2, "ann").admits(Stored, 1_000), Ok(()));
+}
+
+#[test]
+fn deliveries_stop_first_then_input_and_requests_last() {
+    let account = account();
+    let holder = connect(&account, 1, "ann");
+    let mut stored = account
+        .holder("ann", NamespaceId::DEFAULT)
+        .charge(Stored, 0);
+    let stops = [Deliveries, Input, Connections].map(|kind| {
+        while holder.admits(kind, MB).is_ok() {
+            stored.set(stored.bytes() + MB);
+        }
+        stored.bytes() / MB
+    });
+    assert_eq!(stops, [239, 266, 282]);
+}
+
+#[test]
+fn what_can_wait_gets_no_login_refused() {
+    for kind in [Deliveries, Input] {
+        let account = account();
+        let holders = Vec::from_iter((0..8).map(|it| connect(&account, it, "ann")));
+        let _charges = Vec::from_iter(holders.iter().map(|it| fill(it, kind)));
+        assert_eq!(account.bytes_of(kind) / MB, 149);
+        let login = connect(&account, 8, "ann");
+        assert_eq!(login.admits(Stored, 20 * MB), Ok(()));
+        account.set_resident(401 * MB);
+        assert_eq!(login.admits(Connections, 2_000), Ok(()));
+        assert_eq!(login.admits(kind, 2_000), Err(MemoryShortage));
+        let reported = account.report(0).kinds.into_iter().map(|(_, it)| it);
+        assert_eq!(reported.sum::<u64>(), account.charged_bytes());
+    }
+}
+
+#[test]
+fn workers_share_the_transit_and_none_loses_its_part() {
+    let account = MemoryAccount::default();
+    account.set_limit(Some(128 * MB));
+    let workers = [(); 4].map(|()| account.add_worker());
+    let mut charges = workers.each_ref().map(WorkerTransit::charge);
+    let mut rooms = |megabytes: [usize; 4]| {
+        (charges.iter_mut().zip(megabytes)).for_each(|(it, mb)| it.set(mb << 20));
+        let rooms = workers.each_ref().map(WorkerTransit::has_room);
+        (rooms, account.is_transit_full())
+    };
+    assert_eq!(rooms([4, 0, 0, 0]), ([true; 4], false));
+    assert_eq!(rooms([4, 2, 1, 0]), ([false, false, true, true], false));
+    assert_eq!(rooms([9, 0, 0, 0]), ([false, true, true, true], true));
+    drop(charges);
+    assert!(account.has_plenty() && account.report(0).message_bytes == 0);
 }

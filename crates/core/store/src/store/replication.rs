@@ -139,6 +139,11 @@ impl Store {
         self.trim();
     }
 
+    /// Lowers [`StoreOptions::kept_tail_bytes_max`](crate::StoreOptions::kept_tail_bytes_max), until the next call.
+    pub fn limit_kept_tail(&mut self, bytes: usize) {
+        self.tail.limit_kept(bytes);
+    }
+
     /// The first entry from which all are whole and can be read; the index after the last entry if
     /// there is none. It rises with checkpoints and compactions.
     pub fn floor(&self, shard: LogShard) -> LogIndex {

@@ -65,6 +65,17 @@ impl FollowerFlow {
 }
 
 impl Replica {
+    /// Lowers [`ReplicaSettings::in_flight_bytes_max`](crate::ReplicaSettings::in_flight_bytes_max) for what this member
+    /// sends, until the next call.
+    pub fn limit_window(&mut self, bytes: usize) {
+        self.writes.window_limit_bytes = Some(bytes);
+    }
+
+    fn window_bytes(&self) -> usize {
+        let limit = self.writes.window_limit_bytes.unwrap_or(usize::MAX);
+        self.settings.in_flight_bytes_max.min(limit)
+    }
+
     pub(super) fn replicate(&mut self, store: &mut Store) {
         if self.may_replicate() {
             for at in 0..self.peers.len() {
@@ -98,6 +109,7 @@ impl Replica {
         }
         // A full follower is probed, too: it frees space by applying what it learns is committed.
         let takes_entries = self.takes_entries(&self.peers[at]);
+        let window = self.window_bytes();
         while let Some(progress) = self.consensus.progress(number) {
             let flow = &mut self.peers[at].flow;
             if progress.is_probing {
@@ -110,8 +122,7 @@ impl Replica {
                 return;
             }
             let next = progress.next;
-            let is_full =
-                !progress.has_room || flow.in_flight_bytes >= self.settings.in_flight_bytes_max;
+            let is_full = !progress.has_room || flow.in_flight_bytes >= window;
             if next > last || is_full {
                 flow.cached_from = flow.reader.is_empty().then_some(next);
                 return;
@@ -124,8 +135,8 @@ impl Replica {
                 return;
             };
             let bytes = entry.wire_bytes();
-            let exceeds_window = flow.in_flight_bytes + bytes > self.settings.in_flight_bytes_max
-                && !flow.in_flight.is_empty();
+            let exceeds_window =
+                flow.in_flight_bytes + bytes > window && !flow.in_flight.is_empty();
             // The next try follows the leader's own sync of such an entry.
             if exceeds_window || entry.is_being_filled() {
                 flow.cached_from = flow.reader.is_empty().then_some(next);

@@ -22,6 +22,8 @@ const WAITING_ANSWERS_MAX: usize = 8192;
 pub(super) struct LogWrites {
     unsynced: VecDeque<UnsyncedEntry>,
     pub unsynced_bytes: usize,
+    /// See [`Replica::limit_window`].
+    pub window_limit_bytes: Option<usize>,
     /// Of the entries with messages that were written since the disk became full.
     pub reserve_bytes: u64,
     /// For the leader of the current term, each after the write with this number.

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,7 @@ use crate::net::connection::ConnectionStage;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::listeners::Listener;
 use crate::net::waiting_sockets;
+use crate::system::socket_buffers;
 
 /// Connections that get a place, per turn and listener. Their logins follow in one turn, too, in which no other client
 /// is served.
@@ -236,6 +238,7 @@ impl Reactor {
         }
         // Answers are small and clients wait for them; Nagle's algorithm would delay them.
         let local = socket.set_nodelay(true).and_then(|()| socket.local_addr());
+        socket_buffers::bound(socket.as_fd(), self.monitor.limits().memory_bytes);
         let peer = Peer {
             protocol,
             remote,

@@ -31,5 +31,6 @@ impl Reactor {
         let connections = &mut self.event_loop.connections;
         connections.output.follow_memory_limit(for_output);
         (connections.workers).set_memory(limit, connections.output.is_rationing());
+        self.event_loop.engine.fit_buffers();
     }
 }

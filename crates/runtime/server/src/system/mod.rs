@@ -5,5 +5,6 @@ pub(crate) mod descriptors;
 pub(crate) mod disk_shortage;
 pub(crate) mod entropy;
 pub mod fair_queue;
+pub(crate) mod socket_buffers;
 pub mod time_zone;
 pub mod usage;

@@ -251,6 +251,15 @@ impl Node {
         }
     }
 
+    /// See [`BufferLimits::awaited_records`](crate::memory::BufferLimits::awaited_records). Each lead begins without
+    /// this limit.
+    #[inline]
+    pub fn limit_awaited_records(&mut self, bytes: usize) {
+        for shard in self.shards.values_mut() {
+            shard.dispatch.limit_awaited_records(bytes);
+        }
+    }
+
     /// The charge for a new consumer, if its session has a client.
     pub(super) fn admit_consumer(
         &self,
