@@ -37,7 +37,7 @@ impl Node {
         let share = self.visible.work().share_of(TURN);
         self.backlog.is_interrupted = false;
         for id in ShardId::ALL {
-            while !self.is_entry_held(id) {
+            while !(self.is_entry_held(id) || id == ShardId::LOG && self.is_change_held()) {
                 let shard = &mut self.shards[id];
                 if self.visible.work().has_used(share)
                     && let Some(next) = shard.first_durable()

@@ -4,29 +4,47 @@
 //! reads such a definition keeps a second topology without them. That one replaces the first when the next lead
 //! begins, so no entry must delete each object.
 //!
+//! The node also keeps its last changes, for workers whose own nodes lack them. A lead holds a change back while a
+//! worker may still route without it.
+//!
 //! Caveat: the first topology is then freed at once, in time proportional to its volatile objects.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{MACHINE_VERSION_FIFTH, Node};
 use crate::bytes::Undecodable;
 use crate::id::{Durability, Index, ShardId};
 use crate::shard_state::WorkerFact;
-use crate::topology::TopologyFact;
+use crate::topology::{LoggedChange, TopologyFact};
 use crate::work::cost;
 
-/// What the workers of this node must learn.
+/// The memory for the changes that this node's workers already have.
+const HISTORY_BYTES_MAX: usize = 1 << 20;
+
+/// What workers must learn.
+#[derive(Default)]
 pub(super) struct WatchedChanges {
     last: Index,
     facts: Vec<Arc<TopologyFact>>,
+    /// It has every change behind the log entry `forgotten`.
+    history: VecDeque<LoggedChange>,
+    forgotten: Index,
+    history_bytes: usize,
+    /// The lead applies no change of the topology.
+    is_holding: bool,
 }
 
 impl Node {
     /// From the next lead on, if that is one of a cluster with machine version 5. The caller must then restore the
     /// sessions at the beginning of each lead, and call [`Node::take_changes`] in every role.
     pub fn admit_workers(&mut self) {
-        let (last, facts) = (self.applied(), Vec::new());
-        self.watched.get_or_insert(WatchedChanges { last, facts });
+        let last = self.applied();
+        self.watched.get_or_insert(WatchedChanges {
+            last,
+            forgotten: last,
+            ..WatchedChanges::default()
+        });
     }
 
     /// Whether this is a lead that admits workers.
@@ -41,14 +59,60 @@ impl Node {
 
     /// The changes of the topology since the last call. The end of a lead's volatile objects is not among them.
     pub fn take_changes(&mut self) -> Vec<Arc<TopologyFact>> {
+        self.forget_old_changes();
         let watched = self.watched.as_mut();
         watched.map_or_else(Vec::new, |it| std::mem::take(&mut it.facts))
+    }
+
+    /// The applied changes behind a log entry. `None` if some of them are forgotten.
+    pub fn changes_after(&self, index: Index) -> Option<Vec<LoggedChange>> {
+        let watched = self.watched.as_ref().filter(|it| it.forgotten <= index)?;
+        let first = watched.history.partition_point(|it| it.index <= index);
+        Some(watched.history.range(first..).cloned().collect())
+    }
+
+    /// Only this call forgets changes.
+    pub fn forget_old_changes(&mut self) {
+        while let Some(watched) = &mut self.watched
+            && watched.history_bytes > HISTORY_BYTES_MAX
+            && let Some(oldest) = watched.history.pop_front()
+        {
+            watched.history_bytes -= oldest.memory_bytes();
+            watched.forgotten = oldest.index;
+        }
+    }
+
+    /// Whether this lead has decided a change of the topology that it has not applied.
+    pub fn has_pending_change(&self) -> bool {
+        self.planned.version() != self.visible.version() || self.is_change_held()
+    }
+
+    /// While `is_holding`, this lead applies no change of the topology, and no log entry behind one. Returns whether
+    /// it has released an entry, so that [`Node::advance`] is due.
+    pub fn hold_changes(&mut self, is_holding: bool) -> bool {
+        let is_released = !is_holding && self.is_change_held();
+        if let Some(watched) = &mut self.watched {
+            watched.is_holding = is_holding;
+        }
+        is_released
+    }
+
+    /// Whether the next log entry is committed, and waits only because of [`Node::hold_changes`].
+    #[inline]
+    pub fn is_change_held(&self) -> bool {
+        self.watched.as_ref().is_some_and(|it| it.is_holding)
+            && self.shards[ShardId::LOG]
+                .first_durable()
+                .is_some_and(|it| it.facts.iter().any(|it| it.topology().is_some()))
     }
 
     pub(super) fn watch_change(&mut self, index: Index, fact: Option<&TopologyFact>) {
         if let Some(watched) = &mut self.watched {
             watched.last = index;
             watched.facts.extend(fact.cloned().map(Arc::new));
+            let change = LoggedChange::new(index, fact);
+            watched.history_bytes += change.memory_bytes();
+            watched.history.push_back(change);
         }
     }
 
@@ -96,6 +160,7 @@ impl Node {
 
     /// Makes the three topologies of a lead. It must precede the first decision.
     pub(super) fn begin_definitions(&mut self) {
+        self.hold_changes(false);
         let had_volatile = self.drop_volatile_definitions();
         let is_replicated = self.visible.is_replicated();
         let admits = self.watched.is_some()

@@ -4,28 +4,15 @@
 //!
 //! While the log has the definitions of volatile objects, a checkpoint has them, too. A digest never does.
 
-use std::sync::Arc;
-
-use super::component::ComponentParameter;
-use super::namespace::NamespaceSpec;
+use super::parts::PartCursor;
 use super::spec::*;
-use super::user::UserSpec;
-use super::{
-    Binding, IdCounters, ImplicitBindingRule, Queue, Topology, TopologyLimits, TopologyScope,
-};
+use super::{IdCounters, ImplicitBindingRule, Topology, TopologyLimits};
 use crate::bytes::{ByteWriter, Undecodable, put_sized};
 use crate::checkpoint_bytes::CheckpointBytes;
-use crate::id::{AddressId, Durability, NamespaceId};
+use crate::id::{AddressId, NamespaceId};
 
 const ONE_NAMESPACE: u8 = 1;
 const NAMESPACES: u8 = 2;
-
-/// A fact of the durable part. Queues and bindings are too many to be copied for a checkpoint.
-enum DurablePart<'t> {
-    Queue(&'t Queue),
-    Binding(&'t Binding),
-    Other(&'t TopologyFact),
-}
 
 impl Topology {
     /// Appends the durable part. Takes time in proportion to the size of the topology.
@@ -96,15 +83,11 @@ impl Topology {
     /// Visits each fact of the durable part, with its length in front.
     fn for_each_encoded(&self, with_volatile: bool, mut visit: impl FnMut(&[u8])) {
         let mut encoded = Vec::new();
-        self.durable_parts(with_volatile, |part| {
+        for part in self.parts(with_volatile, PartCursor::default()) {
             encoded.clear();
-            put_sized(&mut encoded, |out| match part {
-                DurablePart::Queue(queue) => queue.encode(out),
-                DurablePart::Binding(binding) => binding.encode(out),
-                DurablePart::Other(fact) => fact.encode(out),
-            });
+            put_sized(&mut encoded, |out| part.encode(out));
             visit(&encoded);
-        });
+        }
     }
 
     /// Decodes a checkpoint and rejects extra bytes. The caller passes the predeclared addresses, as
@@ -160,11 +143,9 @@ impl Topology {
     /// The durable part alone: what a restart finds. Builds it anew, which takes as long as a restart.
     pub fn durable(&self) -> Topology {
         let mut durable = self.emptied();
-        self.durable_parts(false, |part| match part {
-            DurablePart::Queue(queue) => durable.set_queue(queue.id, &queue.spec),
-            DurablePart::Binding(binding) => durable.bind(Arc::new(binding.clone())),
-            DurablePart::Other(fact) => durable.apply(fact),
-        });
+        for part in self.parts(false, PartCursor::default()) {
+            durable.apply(&part.into_fact());
+        }
         durable.replacing(self)
     }
 
@@ -184,100 +165,5 @@ impl Topology {
         self.version = whole.version + 1;
         self.access_version = whole.access_version + 1;
         self
-    }
-
-    /// What recreates the durable part: an object comes after those to which it belongs.
-    fn durable_parts(&self, with_volatile: bool, mut visit: impl FnMut(DurablePart<'_>)) {
-        let is_logged = |durability| with_volatile || durability == Durability::Durable;
-        let unchanged = NamespaceSpec::new(Topology::DEFAULT_NAMESPACE);
-        let namespaces = self
-            .namespaces
-            .values()
-            .filter(|namespace| {
-                namespace.id != NamespaceId::DEFAULT || *namespace.spec != unchanged
-            })
-            .map(|namespace| TopologyFact::NamespaceSet {
-                id: namespace.id,
-                spec: NamespaceSpec::clone(&namespace.spec),
-            });
-        let closed = self
-            .closed_namespaces()
-            .map(|id| TopologyFact::NamespaceClosed { id });
-        let addresses = self
-            .addresses
-            .values()
-            .filter(|address| !address.id.is_predeclared() || address.spec.policies.is_some())
-            .map(|address| TopologyFact::AddressSet {
-                id: address.id,
-                spec: AddressSpec::clone(&address.spec),
-            });
-        for fact in namespaces
-            .chain(addresses)
-            .filter(|fact| is_logged(fact.durability()))
-        {
-            visit(DurablePart::Other(&fact));
-        }
-        for (_, queue) in self
-            .queues
-            .iter()
-            .filter(|(id, _)| is_logged(id.durability()))
-        {
-            visit(DurablePart::Queue(queue));
-        }
-        for binding in self
-            .bindings()
-            .filter(|binding| is_logged(binding.durability))
-        {
-            visit(DurablePart::Binding(binding));
-        }
-        let groups = self.groups.values().map(|group| TopologyFact::GroupSet {
-            id: group.id,
-            spec: group.spec.clone(),
-        });
-        let users = self
-            .users
-            .values()
-            .map(|user| TopologyFact::UserSet(UserSpec::clone(user)));
-        // Older versions can read this mark: they remove a user that does not exist.
-        let no_users_left = self.has_had_users && self.users.is_empty();
-        let no_users_left = no_users_left.then(|| TopologyFact::UserRemoved {
-            name: Arc::default(),
-        });
-        let policies = self
-            .policies()
-            .map(|policy| TopologyFact::PolicySet(policy.spec.clone()));
-        let scopes = || self.namespaces().map(|namespace| self.scope(namespace.id));
-        let permissions = scopes()
-            .flat_map(TopologyScope::permissions)
-            .map(|permission| TopologyFact::PermissionSet(permission.spec.clone()));
-        let topic_permissions = scopes()
-            .flat_map(TopologyScope::topic_permissions)
-            .filter(|permission| with_volatile || self.outlives_lead(&permission.spec))
-            .map(|permission| TopologyFact::TopicPermissionSet(permission.spec.clone()));
-        let parameters = self
-            .parameters()
-            .map(|(name, value)| TopologyFact::ParameterSet {
-                name: Arc::clone(name),
-                value: Arc::clone(value),
-            });
-        let component_parameters = scopes().flat_map(|scope| {
-            let parameters = scope.component_parameters();
-            parameters.map(move |parameter| TopologyFact::ComponentParameterSet {
-                namespace: scope.namespace(),
-                parameter: ComponentParameter::clone(parameter),
-            })
-        });
-        let shared_settings = self.shared_settings.clone();
-        groups
-            .chain(users)
-            .chain(no_users_left)
-            .chain(policies)
-            .chain(permissions)
-            .chain(topic_permissions)
-            .chain(parameters)
-            .chain(component_parameters)
-            .chain(shared_settings.map(TopologyFact::SharedSettingsSet))
-            .chain(closed)
-            .for_each(|fact| visit(DurablePart::Other(&fact)));
     }
 }

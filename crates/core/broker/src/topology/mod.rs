@@ -36,6 +36,7 @@ mod cache;
 mod checkpoint;
 mod chooser;
 mod component;
+mod copies;
 mod coverage;
 mod deduplication;
 mod draft;
@@ -55,6 +56,7 @@ mod options;
 mod orphans;
 mod parameter;
 mod partitions;
+mod parts;
 mod pattern;
 mod pattern_trie;
 mod payers;
@@ -110,6 +112,7 @@ pub use component::{
     COMPONENT_PARAMETERS_MAX, ComponentChange, ComponentParameter, ParameterText,
     progress_component,
 };
+pub use copies::{LoggedChange, TopologyExport, TopologyVersions};
 pub use coverage::covers_pattern;
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};

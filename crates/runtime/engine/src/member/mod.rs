@@ -168,6 +168,13 @@ impl BrokerEngine {
         self.node.take_changes()
     }
 
+    /// See [`Node::hold_changes`](broker::node::Node::hold_changes).
+    pub fn hold_changes(&mut self, is_holding: bool) {
+        if self.node.hold_changes(is_holding) {
+            member_of(&mut self.member).has_work = true;
+        }
+    }
+
     /// Takes what the log has finished, advances consensus, applies some entries as a follower, and begins
     /// or ends a lead. It does nothing in a single node.
     pub fn drive(

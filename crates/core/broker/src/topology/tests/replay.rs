@@ -88,13 +88,33 @@ fn a_replay_and_a_checkpoint_equal_the_live_topology_in_every_namespace() {
         }
         if round % 20 == 0 {
             let expected = durable_specs(&live);
-            for other in [&replayed, &restored(&live), &live.durable()] {
+            let mut imported = imported(&live, rng.index(300));
+            assert_eq!(imported.queue_count(), live.queue_count());
+            assert_eq!(imported.binding_count(), live.binding_count());
+            let lead_begins = LoggedChange::new(crate::id::Index(1), None);
+            assert_eq!(imported.apply_change(&lead_begins), Ok(None));
+            assert!(!imported.has_volatile());
+            for other in [&replayed, &restored(&live), &live.durable(), &imported] {
                 assert_eq!(durable_specs(other), expected);
                 assert!(canonical(other) == canonical(&live), "round {round}");
             }
         }
     }
     assert!(predeclared_changed > 20 && namespaces_removed > 20);
+}
+
+fn imported(topology: &Topology, slice_bytes: usize) -> Topology {
+    let (mut export, mut import) = (
+        TopologyExport::new(topology.clone()),
+        fresh().begin_import(),
+    );
+    loop {
+        let (slice, is_last) = export.next_slice(slice_bytes);
+        import.import_slice(&slice).unwrap();
+        if is_last {
+            return import;
+        }
+    }
 }
 
 #[test]
