@@ -1,8 +1,9 @@
 //! The leader's end of the trunks of one lead.
 //!
 //! A step of its owner executes the [next batch](CoreTrunks::next_batch), or an empty one, and
-//! [passes](CoreTrunks::pass) the events here. It sends the [frames](CoreTrunks::take_frames) only with the lease. No
-//! other client is served until this [is open](CoreTrunks::is_open).
+//! [passes](CoreTrunks::pass) the events here. After the steps of a turn, it [keeps](CoreTrunks::keep_topology) the
+//! workers' topologies. It sends the [frames](CoreTrunks::take_frames) only with the lease. No other client
+//! is served until this [is open](CoreTrunks::is_open).
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -13,12 +14,13 @@ use broker::bytes::Undecodable;
 use broker::command_batch::CommandBatch;
 use broker::event::{Event, Records};
 use broker::id::{Index, QueueId, ReactorId, SessionId, Token};
-use broker::node::Node;
+use broker::node::{MACHINE_VERSION_SIXTH, Node};
 use broker::workers::{PublishNumbers, WorkerCommand};
 use gateway::served::output_of;
 
 use crate::clients::{ClientOrder, ClientReport};
 use crate::frame::{CoreNews, KnownConsumer, Registration, Step, ToCore, ToWorker, VERSION};
+use crate::topology::TopologyFeed;
 
 /// A worker must greet a new lead, and be drained, within this part of T.
 const PATIENCE_DIVISOR: u32 = 3;
@@ -59,6 +61,8 @@ struct Trunk {
     /// The question and the committed publish that the worker was last told of.
     told: (u64, u64),
     damage: Option<Undecodable>,
+    /// Only for a worker of another member.
+    feed: Option<TopologyFeed>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,6 +103,13 @@ impl Trunk {
     fn send(&mut self, changed: Index, news: CoreNews<'_>) {
         self.frames.push(ToWorker { changed, news }.encode());
     }
+
+    fn take_urgent(&mut self, frame: &[u8]) -> Result<(), Undecodable> {
+        match (ToCore::decode(frame)?, &mut self.feed) {
+            (ToCore::Topology(request), Some(feed)) => feed.take_request(request),
+            _ => Err(Undecodable("order of frames")),
+        }
+    }
 }
 
 impl CoreTrunks {
@@ -133,9 +144,35 @@ impl CoreTrunks {
 
     pub fn receive(&mut self, id: TrunkId, frame: Vec<u8>) {
         let trunk = self.trunks.entry(id).or_default();
-        if trunk.stage != TrunkStage::Ended {
-            trunk.arrived.push_back(frame);
+        if trunk.stage == TrunkStage::Ended {
+            return;
         }
+        if !ToCore::is_urgent(&frame) {
+            trunk.arrived.push_back(frame);
+        } else if let Err(damage) = trunk.take_urgent(&frame) {
+            trunk.damage = Some(damage);
+            self.end_trunk(id);
+        }
+    }
+
+    /// Feeds the workers of other members than `own_member`, and grants and ends their [leases](crate::topology).
+    /// Returns whether the node must [hold](Node::hold_changes) its changes from now on.
+    #[must_use]
+    pub fn keep_topology(&mut self, node: &Node, own_member: u64, now: Duration) -> bool {
+        let version = node.topology().require_version(MACHINE_VERSION_SIXTH, "");
+        let mut is_holding = false;
+        for trunk in self.trunks.values_mut() {
+            let is_open = trunk.stage == TrunkStage::Open;
+            if is_open && trunk.feed.is_none() && trunk.member != own_member && version.is_ok() {
+                trunk.feed = Some(TopologyFeed::begin(node, &mut trunk.frames));
+            }
+            if let Some(feed) = &mut trunk.feed {
+                let may_grant = is_open && self.stage == LeadStage::Open;
+                feed.keep(node, may_grant, (self.timeout, now), &mut trunk.frames);
+                is_holding |= feed.is_leased();
+            }
+        }
+        is_holding
     }
 
     pub fn take_frames(&mut self, id: TrunkId) -> Vec<Vec<u8>> {
@@ -201,6 +238,7 @@ impl CoreTrunks {
         };
         if std::mem::replace(&mut trunk.stage, TrunkStage::Ended) != TrunkStage::Ended {
             trunk.arrived.clear();
+            trunk.feed = None;
             trunk.send(Index(0), CoreNews::Ended);
         }
         if let Some(worker) = trunk.worker.take() {
@@ -245,6 +283,12 @@ impl CoreTrunks {
 
     /// When a step is due, unless a frame arrives or the node applies an entry.
     pub fn deadline(&self) -> Option<Duration> {
+        let feeds = self.trunks.values().filter_map(|it| it.feed.as_ref());
+        let leases = feeds.filter_map(TopologyFeed::deadline);
+        leases.chain(self.end_of_stage()).min()
+    }
+
+    fn end_of_stage(&self) -> Option<Duration> {
         match self.stage {
             LeadStage::Gathering if self.awaited.is_empty() => Some(self.end_of_reattaching()),
             LeadStage::Gathering => Some(self.end_of_greetings()),
@@ -476,6 +520,9 @@ impl CoreTrunks {
         let (changed, mut all_output) = (node.last_change(), Vec::new());
         self.changed = changed;
         for trunk in self.trunks.values_mut() {
+            if let Some(feed) = &mut trunk.feed {
+                feed.follow_step(node, &mut trunk.frames);
+            }
             let known = (trunk.worker).and_then(|it| node.workers().get_key_value(&it));
             let Some((&worker, known)) = known else {
                 continue;

@@ -10,7 +10,8 @@
 //! Drained                    ────────────▶
 //! ```
 //!
-//! Reports and orders about [connections](crate::clients) may come at any time behind the hello.
+//! Reports and orders about [connections](crate::clients) may come at any time behind the hello. So may the
+//! frames about the [topology](crate::topology), once the core has sent the first.
 
 use std::borrow::Cow;
 
@@ -21,6 +22,7 @@ use broker::id::{ConsumerId, Index, MessageRef, QueueId, ReactorId, SessionId};
 use broker::workers::{HeldDeliveries, PublishNotes};
 
 use crate::clients::{ClientOrder, ClientReport};
+use crate::topology::{TopologyNews, TopologyRequest, UrgentNews};
 use crate::wire::{Wire, wire_enums, wire_structs};
 
 /// A core ends a worker with another version.
@@ -59,9 +61,10 @@ pub enum ToCore<'a> {
     /// The end of the lead would leave no session in doubt.
     Drained,
     Reports(Vec<ClientReport>),
+    Topology(TopologyRequest),
 }
 
-/// A frame for a worker. It waits until the worker's node has applied the log entry `changed`.
+/// A frame for a worker. It waits until the worker's topology has the changes up to the log entry `changed`.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ToWorker<'a> {
     pub changed: Index,
@@ -94,6 +97,8 @@ pub enum CoreNews<'a> {
     /// Its sessions are over.
     Ended,
     Order(ClientOrder),
+    Topology(TopologyNews),
+    Urgent(UrgentNews<'a>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,6 +143,7 @@ wire_enums! {
         3 => Commands { changed, question, numbered, answered, commands },
         4 => Drained,
         5 => Reports(reports),
+        20 => Topology(request),
     }
     CoreNews<'a> {
         1 => Open { registration, notes },
@@ -146,6 +152,8 @@ wire_enums! {
         4 => Continue,
         5 => Ended,
         6 => Order(order),
+        20 => Topology(news),
+        21 => Urgent(news),
     }
 }
 
@@ -164,6 +172,11 @@ impl<'a> ToCore<'a> {
 
     pub fn decode(bytes: &'a [u8]) -> Result<ToCore<'a>, Undecodable> {
         read_whole(bytes)
+    }
+
+    /// Whether it is a [`ToCore::Topology`].
+    pub(crate) fn is_urgent(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&20)
     }
 
     /// The log entry that the core must have applied before it decodes the rest.
@@ -193,6 +206,17 @@ impl<'a> ToWorker<'a> {
 
     pub fn decode(bytes: &'a [u8]) -> Result<ToWorker<'a>, Undecodable> {
         read_whole(bytes).map(|(changed, news)| ToWorker { changed, news })
+    }
+
+    /// Whether it has a [`CoreNews::Urgent`].
+    pub(crate) fn is_urgent(bytes: &[u8]) -> bool {
+        bytes.starts_with(&[0, 21])
+    }
+
+    /// Whether it has a [`CoreNews::Topology`].
+    pub(crate) fn is_of_feed(bytes: &[u8]) -> bool {
+        let mut reader = ByteReader::new(bytes);
+        Index::read(&mut reader).is_ok() && reader.u8() == Ok(20)
     }
 
     /// A damaged frame does not wait.

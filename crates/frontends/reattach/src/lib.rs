@@ -30,6 +30,7 @@ pub mod frame;
 mod journal;
 mod link;
 mod sessions;
+pub mod topology;
 mod wire;
 
 pub use core_trunks::{CoreTrunks, TrunkId};

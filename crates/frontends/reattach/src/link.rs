@@ -8,6 +8,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::bytes::Undecodable;
@@ -19,6 +20,7 @@ use broker::id::{Index, MessageRef, ReactorId, SessionId, Token};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::refusal::Refusal;
+use broker::topology::{LoggedChange, Topology, TopologyFact};
 use broker::workers::WorkerCommand;
 use gateway::served::ServedEvents;
 
@@ -26,6 +28,7 @@ use crate::clients::{ClientOrder, ClientReport};
 use crate::frame::{CoreNews, Registration, Step, ToCore, ToWorker, VERSION};
 use crate::journal::{COMMAND_BYTES, Journal, bytes_of};
 use crate::sessions::SessionTable;
+use crate::topology::{NodeTopology, UrgentNews, WorkerTopology};
 
 /// For how many T the sessions wait for a lead, and a frame for the own node.
 const LEADLESS_TIMEOUTS: u32 = 3;
@@ -41,6 +44,7 @@ const FRAME_BYTES: usize = 1 << 20;
 const REPORTS_MAX: usize = 1024;
 /// The reason of an end that would soon happen again.
 pub const LAGGING: &str = "this node is too far behind its leader";
+const DAMAGED: &str = "the leader has sent a damaged frame";
 /// For the end of a session whose front end wants no answer.
 const OWN_TOKEN: Token = Token(u64::MAX);
 
@@ -88,6 +92,8 @@ pub struct WorkerLink {
     is_barrier_sent: bool,
     next_barrier: Duration,
     questions: Questions,
+    /// From the first [`WorkerLink::follow_node`].
+    topology: Option<WorkerTopology>,
 }
 
 /// The last question about the topology in each of its stages.
@@ -133,6 +139,7 @@ impl WorkerLink {
             is_barrier_sent: false,
             next_barrier: Duration::ZERO,
             questions: Questions::default(),
+            topology: None,
         }
     }
 
@@ -165,6 +172,9 @@ impl WorkerLink {
         self.arrived.clear();
         self.frames.clear();
         self.reports.clear();
+        self.topology
+            .iter_mut()
+            .for_each(WorkerTopology::lose_trunk);
         (self.is_barrier_sent, self.questions.sent) = (false, self.questions.answered);
         let doubted = self.journal.lose_lead(&mut self.sessions);
         (self.notices).extend(doubted.into_iter().map(LinkNotice::InDoubt));
@@ -177,7 +187,51 @@ impl WorkerLink {
     }
 
     pub fn receive(&mut self, frame: Vec<u8>, now: Duration) {
-        self.arrived.push_back((now, frame));
+        if let Some(topology) = &mut self.topology
+            && ToWorker::is_of_feed(&frame)
+        {
+            topology.note_feed();
+        }
+        if !ToWorker::is_urgent(&frame) {
+            self.arrived.push_back((now, frame));
+        } else if self.take_frame(&frame, now).is_err() {
+            self.end(DAMAGED);
+        }
+    }
+
+    /// `changes` are those since the last snapshot of the worker's own node.
+    pub fn follow_node(&mut self, node: NodeTopology, changes: &[LoggedChange]) {
+        match &mut self.topology {
+            Some(topology) => topology.copy.follow_node(node, changes),
+            None => self.topology = Some(WorkerTopology::new(node, self.timeout)),
+        }
+    }
+
+    pub fn topology(&self) -> Option<&Topology> {
+        Some(&self.topology.as_ref()?.copy.topology)
+    }
+
+    /// The facts since the last call, if the [topology](WorkerLink::topology) is new. The event loop must get both
+    /// before the notice that was taken last.
+    pub fn take_topology_news(&mut self) -> Option<Vec<Arc<TopologyFact>>> {
+        self.topology.as_mut()?.copy.take_news()
+    }
+
+    /// Only a worker with clients keeps a lease.
+    pub fn set_has_clients(&mut self, has_clients: bool) {
+        if let Some(topology) = &mut self.topology {
+            topology.has_clients = has_clients;
+        }
+    }
+
+    /// Whether input that was read before `now` needs no [question](WorkerLink::ask).
+    pub fn has_lease(&self, now: Duration) -> bool {
+        self.is_open() && self.topology.as_ref().is_some_and(|it| it.has_lease(now))
+    }
+
+    /// The arrival of the oldest frame that waits for a change of the topology.
+    fn waits_since(&self) -> Option<Duration> {
+        self.arrived.front().map(|(at, _)| *at)
     }
 
     /// It follows the commands so far, unless these wait for a lead. It ends with the trunk.
@@ -232,7 +286,9 @@ impl WorkerLink {
     /// When a pass is due, unless a frame arrives or the own node applies an entry.
     pub fn deadline(&self) -> Option<Duration> {
         let barrier = self.needs_barrier().then_some(self.next_barrier);
-        let ends = [barrier, self.end_without_lead(), self.end_of_lag()];
+        let topology = self.topology.as_ref();
+        let request = topology.and_then(|it| it.deadline(self.waits_since()));
+        let ends = [barrier, request, self.end_without_lead(), self.end_of_lag()];
         ends.into_iter().flatten().min()
     }
 
@@ -242,18 +298,18 @@ impl WorkerLink {
     }
 
     fn end_of_lag(&self) -> Option<Duration> {
-        let first = self.arrived.front();
-        first.map(|(at, _)| *at + LAGGING_TIMEOUTS * self.timeout)
+        Some(self.waits_since()? + LAGGING_TIMEOUTS * self.timeout)
     }
 
     /// The event loop has the topology of the log entry `applied`.
     pub fn next_notice(&mut self, applied: Index, now: Duration) -> Option<LinkNotice> {
         while self.notices.is_empty()
+            && let known = self.topology.as_ref().map_or(applied, |it| it.copy.through)
             && let Some((_, frame)) =
-                (self.arrived).pop_front_if(|(_, it)| ToWorker::changed(it) <= applied)
+                (self.arrived).pop_front_if(|(_, it)| ToWorker::changed(it) <= known)
         {
             if self.take_frame(&frame, now).is_err() {
-                self.end("the leader has sent a damaged frame");
+                self.end(DAMAGED);
             }
         }
         if self.notices.is_empty() {
@@ -268,7 +324,10 @@ impl WorkerLink {
 
     /// Gives up all sessions. [`LinkNotice::Ended`] follows.
     pub fn end(&mut self, reason: &'static str) {
+        let mut topology = self.topology.take();
+        topology.iter_mut().for_each(WorkerTopology::lose_trunk);
         *self = WorkerLink::new(self.member, self.timeout, self.is_confirmed);
+        self.topology = topology;
         self.notices.push_back(LinkNotice::Ended(reason));
     }
 
@@ -311,6 +370,20 @@ impl WorkerLink {
                 self.pass_events(events, FrameRecords(records.into_iter().collect()), output);
             }
             (CoreNews::Order(order), _) => self.notices.push_back(LinkNotice::Order(order)),
+            (CoreNews::Topology(news), _) => {
+                if let Some(topology) = &mut self.topology {
+                    topology.take_news(news)?;
+                }
+            }
+            (CoreNews::Urgent(news), _) => {
+                // A large topology may take longer than a frame may wait.
+                if matches!(news, UrgentNews::Slice { .. }) {
+                    self.arrived.iter_mut().for_each(|(at, _)| *at = now);
+                }
+                if let Some(topology) = &mut self.topology {
+                    topology.take_urgent(news, self.registration.is_some())?;
+                }
+            }
             (CoreNews::Drain, LinkPhase::Open) => self.enter(LinkPhase::Draining, now),
             (CoreNews::Continue, LinkPhase::Draining | LinkPhase::Drained) => {
                 self.phase = LinkPhase::Open;
@@ -468,6 +541,13 @@ impl WorkerLink {
 
     /// `changed` is the [last change](broker::node::Node::last_change) in the topology of the event loop.
     pub fn take_frames(&mut self, changed: Index, now: Duration) -> Vec<Vec<u8>> {
+        let changed = self.topology.as_ref().map_or(changed, |it| it.copy.changed);
+        let (waits_since, is_registered) = (self.waits_since(), self.registration.is_some());
+        while let Some(topology) = &mut self.topology
+            && let Some(request) = topology.next_request(waits_since, is_registered, now)
+        {
+            self.frames.push(ToCore::Topology(request).encode());
+        }
         if self.phase == LinkPhase::Draining && !self.journal.has_doubts() {
             self.phase = LinkPhase::Drained;
             self.frames.push(ToCore::Drained.encode());

@@ -6,3 +6,4 @@ mod frames;
 mod fuzz_target;
 mod link;
 mod samples;
+mod topology;
