@@ -78,6 +78,7 @@ pub(super) struct SimCluster {
     pub has_no_faults: bool,
     /// The true time of consensus.
     time: Duration,
+    tick_ms_max: u64,
     /// The last time with a fault.
     troubled: Duration,
     /// The clients' lead goes on, and the scenario runs its event loop.
@@ -126,6 +127,7 @@ impl SimCluster {
             now,
             has_no_faults: false,
             time: Duration::ZERO,
+            tick_ms_max: TICK_MS_MAX,
             troubled: Duration::ZERO,
             has_clients: false,
             damages_ends: seed >= DAMAGING_SEEDS_FROM,
@@ -173,7 +175,7 @@ impl SimCluster {
 
     /// A turn of every machine. Leads without clients run their event loops, too.
     fn tick(&mut self) -> SimResult {
-        self.time += Duration::from_millis(1 + self.rng.below(TICK_MS_MAX));
+        self.time += Duration::from_millis(1 + self.rng.below(self.tick_ms_max));
         if self.has_faults() {
             self.troubled = self.time;
         }

@@ -34,6 +34,8 @@ pub(super) struct SimPath {
     pub links: [SimLink; 2],
     /// Nothing passes before this time.
     pub cut_until: Duration,
+    /// No log entries arrive before this time.
+    pub entries_wait_until: Duration,
     /// Frames take up to T/2 before this time.
     pub slow_until: Duration,
     /// The sender's process has ended, and its system has closed the links.
@@ -114,7 +116,8 @@ impl SimPath {
 
     /// The next frame that has arrived on a lane, with its sender.
     pub fn receive(&mut self, lane: usize, time: Duration) -> Option<(MemberNumber, Vec<u8>)> {
-        let is_open = time >= self.cut_until;
+        let waits = LANES[lane] == Lane::Entries && time < self.entries_wait_until;
+        let is_open = time >= self.cut_until && !waits;
         let frames = &mut self.links[lane].frames;
         let (_, from, frame) = frames.pop_front_if(|(at, ..)| is_open && *at <= time)?;
         Some((from, frame))

@@ -193,6 +193,10 @@ impl ServedClient {
         self.is_connected
     }
 
+    pub fn awaits(&self, method: &str) -> bool {
+        self.awaited == Some(method)
+    }
+
     pub fn awaits_doubtful(&self) -> bool {
         matches!(
             self.awaited,

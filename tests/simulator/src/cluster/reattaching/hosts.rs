@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use broker::command_batch::{Command, CommandBatch};
 use broker::event::Event;
-use broker::id::{ConsumerId, Durability, NamespaceId, ReactorId, SessionId, Token};
+use broker::id::{ConsumerId, Durability, Index, NamespaceId, ReactorId, SessionId, Token};
 use broker::topology::{BindingTargetName, QueueSpec, Topology, TopologyChange};
 use front_amqp::{AmqpFrontend, AmqpSettings};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::{Alarms, FrontendHooks, FrontendKind, Peer, Protocol};
 use gateway::served::{CoreState, LoopSeed, TrunkEngine};
+use reattach::topology::NodeTopology;
 use reattach::{CoreTrunks, LinkNotice, TrunkId, WorkerLink};
 use store::Rng;
 use testbed::harness_connections::HarnessConnections;
@@ -52,6 +53,8 @@ pub(super) struct SimWorker {
     trunk: Option<usize>,
     /// The newest one that it has dialled.
     term: u64,
+    /// The last log entry of its node that it knows of.
+    applied: Option<Index>,
     /// Read and not parsed, with their questions.
     input: VecDeque<(u64, SessionId, Vec<u8>)>,
     tampering: Tampering,
@@ -114,6 +117,11 @@ impl ServedScenario {
 
     /// At a random machine, if that serves.
     pub(super) fn connect(&mut self, role: ClientRole) -> Option<usize> {
+        let first = self.rng.below(MEMBERS as u64) as usize;
+        (first..first + MEMBERS).find_map(|at| self.connect_to(at % MEMBERS, role))
+    }
+
+    pub(super) fn connect_to(&mut self, at: usize, role: ClientRole) -> Option<usize> {
         let volatile = match role {
             ClientRole::Subscriber(Subscription::Volatile) => {
                 let core = self.hosts[self.leader()?].core.as_ref()?;
@@ -121,13 +129,8 @@ impl ServedScenario {
             }
             _ => None,
         };
-        let first = self.rng.below(MEMBERS as u64) as usize;
-        let is_open =
-            |at: &usize| (self.hosts[*at].worker.as_ref()).is_some_and(|it| it.link.is_open());
-        let at = (first..first + MEMBERS)
-            .map(|it| it % MEMBERS)
-            .find(is_open)?;
-        let (id, event_loop) = self.hosts[at].worker.as_mut()?.registered.as_mut()?;
+        let worker = self.hosts[at].worker.as_mut();
+        let (id, event_loop) = worker.filter(|it| it.link.is_open())?.registered.as_mut()?;
         let number = self.clients.len();
         let session = SessionId::new(Protocol::Amqp.session(0).protocol(), *id, number as u64);
         let end = |port| SocketAddr::from(([127, 0, 0, 1], port));
@@ -198,6 +201,7 @@ impl ServedScenario {
                 registered: None,
                 trunk: None,
                 term: 0,
+                applied: None,
                 input: VecDeque::new(),
                 tampering: Tampering::default(),
             });
@@ -291,6 +295,7 @@ impl ServedScenario {
         let (time, trunk) = (self.cluster.time, self.worker(at).trunk);
         let (frames, is_lost) = trunk.map(|it| self.receive(it, false)).unwrap_or_default();
         let omitted = self.omitted;
+        self.follow_node(at);
         for frame in frames {
             let worker = self.worker(at);
             let frame = worker.tampering.toward_worker(frame, omitted);
@@ -305,6 +310,7 @@ impl ServedScenario {
         let node = self.cluster.machines[at].engine().expect("it runs").node();
         let worker = self.hosts[at].worker.as_mut().expect("it runs");
         for frame in worker.link.take_frames(node.last_change(), time) {
+            self.sent[at].count(&frame);
             let frame = worker.tampering.toward_core(frame, omitted);
             let trunk = &mut self.trunks[worker.trunk.expect("a frame has a trunk")];
             let delay = Duration::from_millis(self.rng.below(4));
@@ -317,24 +323,36 @@ impl ServedScenario {
         self.hosts[at].worker.as_mut().expect("it runs")
     }
 
+    fn follow_node(&mut self, at: usize) {
+        let engine = self.cluster.machines[at].engine_mut();
+        let node = engine.expect("it runs").node_mut();
+        let worker = self.hosts[at].worker.as_mut().expect("it runs");
+        let known = worker.applied.replace(node.applied());
+        let changes = node.changes_after(known.unwrap_or(node.applied()));
+        let changes = changes.expect("they are forgotten below");
+        worker.link.follow_node(NodeTopology::of(node), &changes);
+        node.take_changes();
+    }
+
     fn take_notices(&mut self, at: usize) -> SimResult {
         let (time, now) = (self.cluster.time, self.cluster.now);
-        let node = self.cluster.machines[at]
-            .engine_mut()
-            .expect("it runs")
-            .node_mut();
-        let (facts, applied) = (node.take_changes(), node.applied());
-        let state = CoreState {
-            topology: node.topology().clone(),
-            alarms: Alarms::NONE,
-            is_recording: false,
-        };
-        if let Some((_, event_loop)) = &mut self.worker(at).registered {
-            event_loop.now = now;
-            event_loop.follow_core(state.clone(), &facts);
-        }
         let ignores_doubts = self.omitted == Some(Omission::DoubtCloses);
-        while let Some(notice) = self.worker(at).link.next_notice(applied, time) {
+        loop {
+            let worker = self.worker(at);
+            let notice = worker.link.next_notice(Index(0), time);
+            let facts = worker.link.take_topology_news().unwrap_or_default();
+            let state = CoreState {
+                topology: worker.link.topology().expect("it follows").clone(),
+                alarms: Alarms::NONE,
+                is_recording: false,
+            };
+            if let Some((_, event_loop)) = &mut worker.registered {
+                event_loop.now = now;
+                event_loop.follow_core(state.clone(), &facts);
+            }
+            let Some(notice) = notice else {
+                return Ok(());
+            };
             let mut entropy = Rng(self.rng.next_u64());
             let registered = &mut self.worker(at).registered;
             match (notice, registered.as_mut()) {
@@ -357,7 +375,6 @@ impl ServedScenario {
                 (_, None) => unreachable!("a worker without a registration has no sessions"),
             }
         }
-        Ok(())
     }
 
     fn end_worker(&mut self, at: usize, reason: &str) -> SimResult {
@@ -389,13 +406,13 @@ impl ServedScenario {
         else {
             return Ok(());
         };
-        let own = self.clients.iter_mut().filter(|it| it.host == at);
-        for client in own.filter(|it| it.is_connected() && !it.unsent.is_empty()) {
-            input.push_back((
-                link.ask(),
-                client.session,
-                std::mem::take(&mut client.unsent),
-            ));
+        let is_own = |it: &ServedClient| it.host == at && it.is_connected();
+        link.set_has_clients(self.clients.iter().any(is_own));
+        let own = self.clients.iter_mut().filter(|it| is_own(it));
+        for client in own.filter(|it| !it.unsent.is_empty()) {
+            let has_lease = link.has_lease(self.cluster.time);
+            let question = if has_lease { 0 } else { link.ask() };
+            input.push_back((question, client.session, std::mem::take(&mut client.unsent)));
         }
         let asks = self.omitted != Some(Omission::TopologyIsAsked);
         while let Some((_, session, bytes)) =
@@ -461,6 +478,10 @@ impl ServedScenario {
             return Ok(());
         }
         self.run_steps(at)?;
+        let engine = self.cluster.machines[at].engine_mut().expect("it runs");
+        let trunks = &mut self.hosts[at].core.as_mut().expect("it leads").trunks;
+        let is_holding = trunks.keep_topology(engine.node(), at as u64, time);
+        engine.hold_changes(is_holding);
         for number in own {
             let trunks = &mut self.core(at).trunks;
             let (frames, damage) = (

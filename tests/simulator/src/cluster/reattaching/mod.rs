@@ -12,18 +12,20 @@ mod hosts;
 mod judge;
 mod omissions;
 mod rounds;
+mod topology;
 
 use std::time::Duration;
 
 use store::Rng;
 
-use super::{ALL_DATA, ClusterLayout, SimCluster, WITH_PAIR, WITH_WITNESS};
+use super::{ALL_DATA, ClusterLayout, MEMBERS, SimCluster, WITH_PAIR, WITH_WITNESS};
 use crate::counters::SimCounters;
 use crate::run_all;
 use client::ServedClient;
 use hosts::{SimHost, SimTrunk};
 use judge::ServedJudge;
 use omissions::Omission;
+use topology::SentFrames;
 
 /// Seeds that found a bug.
 const REGRESSION_SEEDS: [u64; 2] = [26, 47];
@@ -52,6 +54,7 @@ struct ServedScenario {
     cluster: SimCluster,
     /// By machine.
     hosts: Vec<SimHost>,
+    sent: [SentFrames; MEMBERS],
     trunks: Vec<SimTrunk>,
     /// A client's place is its number.
     clients: Vec<ServedClient>,
@@ -69,7 +72,13 @@ struct ServedScenario {
 }
 
 fn run(layout: ClusterLayout, seed: u64, omitted: Option<Omission>) -> Result<SimCounters, String> {
-    let played = ServedScenario::new(layout, seed, omitted).and_then(ServedScenario::play);
+    let played = ServedScenario::new(layout, seed, omitted).and_then(|it| match omitted {
+        // Random rounds seldom meet this race.
+        Some(Omission::TopologyIsAsked | Omission::LeaseHoldersAreWarned) => {
+            it.play_steadily(ServedScenario::race_bindings)
+        }
+        Some(_) | None => it.play(),
+    });
     played.map_err(|failure| format!("seed {seed}: {failure}"))
 }
 

@@ -5,6 +5,7 @@ use broker::id::{ConsumerId, Index, SessionId};
 use broker::topology::TopologyChange;
 use broker::workers::HeldDeliveries;
 use reattach::frame::{CoreNews, KnownConsumer, Step, ToCore, ToWorker};
+use reattach::topology::{TopologyNews, TopologyRequest, UrgentNews};
 
 /// The rule that is missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,10 +26,11 @@ pub(super) enum Omission {
     DoubtCloses,
     LeadWaits,
     TopologyIsAsked,
+    LeaseHoldersAreWarned,
 }
 
 impl Omission {
-    pub const ALL: [Omission; 16] = [
+    pub const ALL: [Omission; 17] = [
         Omission::ExecutedPublishesAreNoted,
         Omission::RefusedPublishesAreNoted,
         Omission::OtherPublishesAreSentAgain,
@@ -45,6 +47,7 @@ impl Omission {
         Omission::DoubtCloses,
         Omission::LeadWaits,
         Omission::TopologyIsAsked,
+        Omission::LeaseHoldersAreWarned,
     ];
 
     /// The first violation must have one of these texts.
@@ -67,7 +70,9 @@ impl Omission {
             Omission::RequestsAreRepeated => &["waits for"],
             Omission::DoubtCloses => &["waits for", "volatile"],
             Omission::LeadWaits => &["ends without need"],
-            Omission::TopologyIsAsked => &["is returned", "NOT_FOUND"],
+            Omission::TopologyIsAsked | Omission::LeaseHoldersAreWarned => {
+                &["is returned", "NOT_FOUND"]
+            }
         }
     }
 }
@@ -79,6 +84,8 @@ pub(super) struct Tampering {
     is_repeating: bool,
     /// The last one that it has sent.
     requeue: Option<(SessionId, HeldDeliveries)>,
+    /// The last one that it has not got.
+    warning: u64,
 }
 
 impl Tampering {
@@ -93,7 +100,23 @@ impl Tampering {
                 _ => {}
             }
         }
+        if omitted == Omission::LeaseHoldersAreWarned {
+            self.hide_warning(&mut frame.news);
+        }
         frame.encode()
+    }
+
+    /// The worker keeps its lease, and its next request passes for the answer to the warning.
+    fn hide_warning(&mut self, news: &mut CoreNews<'_>) {
+        match news {
+            CoreNews::Urgent(UrgentNews::Warning(number)) => {
+                self.warning = *number;
+                let (through, changes) = (Index(0), Vec::new());
+                *news = CoreNews::Urgent(UrgentNews::Missed { through, changes });
+            }
+            CoreNews::Topology(TopologyNews::Lease { warning, .. }) => *warning = 0,
+            _ => {}
+        }
     }
 
     pub fn toward_core(&mut self, bytes: Vec<u8>, omitted: Option<Omission>) -> Vec<u8> {
@@ -124,7 +147,10 @@ impl Tampering {
                     }
                 });
             }
-            ToCore::Hello { .. } | ToCore::Drained | ToCore::Reports(_) => {}
+            ToCore::Topology(TopologyRequest::Renew { warning, .. }) => {
+                *warning = self.warning.max(*warning);
+            }
+            ToCore::Hello { .. } | ToCore::Drained | ToCore::Reports(_) | ToCore::Topology(_) => {}
         }
         frame.encode()
     }

@@ -66,6 +66,7 @@ impl ServedScenario {
         Ok(ServedScenario {
             cluster,
             hosts: (0..MEMBERS).map(|_| SimHost::default()).collect(),
+            sent: Default::default(),
             trunks: Vec::new(),
             clients: Vec::new(),
             judge: ServedJudge::new(),
@@ -97,7 +98,7 @@ impl ServedScenario {
         Ok(self.cluster.counters)
     }
 
-    fn declare_shared_queues(&mut self) -> SimResult {
+    pub(super) fn declare_shared_queues(&mut self) -> SimResult {
         let limited = Table::new().with("x-max-length", 2);
         let queues = [
             (WORK, Table::new()),
@@ -113,7 +114,7 @@ impl ServedScenario {
         self.run_until("the queues", |it| it.clients[founder].unfinished())
     }
 
-    fn tick(&mut self) -> SimResult {
+    pub(super) fn tick(&mut self) -> SimResult {
         self.cluster.tick()?;
         self.cluster.now = START.plus(self.cluster.time.as_millis() as u64);
         self.run_hosts()?;
@@ -135,7 +136,7 @@ impl ServedScenario {
         }
     }
 
-    fn run_for(&mut self, time: Duration) -> SimResult {
+    pub(super) fn run_for(&mut self, time: Duration) -> SimResult {
         let end = self.cluster.time + time;
         while self.cluster.time < end {
             self.tick()?;
@@ -144,7 +145,7 @@ impl ServedScenario {
     }
 
     /// `missing` says what is not as it should be yet.
-    fn run_until(
+    pub(super) fn run_until(
         &mut self,
         what: &str,
         mut missing: impl FnMut(&mut ServedScenario) -> Option<String>,
@@ -172,7 +173,7 @@ impl ServedScenario {
         Ok(())
     }
 
-    fn hand_over(&mut self) -> SimResult {
+    pub(super) fn hand_over(&mut self) -> SimResult {
         let Some(leader) = self.leader() else {
             return Ok(());
         };
@@ -255,7 +256,7 @@ impl ServedScenario {
         Ok(())
     }
 
-    fn calm(&mut self) -> SimResult {
+    pub(super) fn calm(&mut self) -> SimResult {
         (self.is_calm, self.delay_max) = (true, Duration::ZERO);
         self.cluster.heal();
         self.run_until("calm", |it| {
