@@ -209,13 +209,12 @@ impl GatewayHarness {
         from: IpAddr,
         to: SocketAddr,
     ) -> SessionId {
-        let connections = &mut self.event_loop.connections;
-        connections.open(session);
         let peer = Peer {
             protocol,
             remote: SocketAddr::from((from, 50_000)),
             local: to,
         };
+        self.event_loop.connections.open(session).peer = Some(peer);
         self.event_loop.opened(session, peer);
         self.run();
         session

@@ -12,7 +12,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::padded_bytes::PaddedBytes;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, TlsIdentity};
+use gateway::frontend::{CloseMode, Connections, Peer, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
 use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
@@ -43,6 +43,8 @@ pub struct HarnessConnections {
 
 #[derive(Default)]
 pub struct HarnessConnection {
+    /// Without it, the connection does not move to a worker.
+    pub peer: Option<Peer>,
     pub inbox: Vec<u8>,
     pub out: Vec<u8>,
     pub namespace: Option<NamespaceId>,
@@ -211,8 +213,12 @@ impl Connections for HarnessConnections {
         ]
     }
 
-    fn expect_move(&mut self, session: SessionId) {
-        self.workers.movable.insert(session);
+    fn offer_move(&mut self, session: SessionId) -> bool {
+        self.workers.are_used && self.workers.movable.insert(session)
+    }
+
+    fn exported_count(&self) -> usize {
+        self.workers.served_count()
     }
 
     fn set_authenticated(&mut self, _: SessionId) {}

@@ -13,8 +13,8 @@ use broker::event::{Event, Records};
 use broker::id::{ConsumerId, Millis, ReactorId, SessionId};
 use broker::topology::TopologyFact;
 use gateway::event_loop::{AccessControl, Engine, EventLoop};
-use gateway::frontend::Frontend;
-use gateway::served::{CoreState, CoreView, LoopSeed, MovedConnection, ServedEvents, TrunkEngine};
+use gateway::frontend::{Connections, Frontend, Peer};
+use gateway::served::{CoreState, CoreView, LoopSeed, ServedEvents, TrunkEngine, WorkerReach};
 
 use crate::harness_connections::HarnessConnections;
 
@@ -22,7 +22,7 @@ const WORKERS: usize = 2;
 
 enum HarnessOrder {
     Begin(Box<LoopSeed>),
-    Serve(MovedConnection),
+    Serve(SessionId, Peer, Vec<u8>),
     State(Box<CoreState>, Vec<Arc<TopologyFact>>),
     Events(ServedEvents),
     Disconnect(SessionId, String),
@@ -33,6 +33,7 @@ enum HarnessOrder {
 /// The core's end. It ends with its connections, and so with the lead.
 #[derive(Default)]
 pub struct WorkerOrders {
+    pub(crate) are_used: bool,
     pub(crate) movable: BTreeSet<SessionId>,
     served: BTreeMap<SessionId, usize>,
     moved: usize,
@@ -49,13 +50,17 @@ impl WorkerOrders {
         self.moved
     }
 
+    pub(crate) fn served_count(&self) -> usize {
+        self.served.len()
+    }
+
     pub(crate) fn has_begun(&self) -> bool {
         self.running.is_none() && self.known.is_some()
     }
 
     /// Whether the event loop that runs now has this connection.
     pub(crate) fn is_own(&self, session: SessionId) -> bool {
-        self.served.get(&session).copied() == self.running
+        self.served.get(&session).copied() == self.running && !self.movable.contains(&session)
     }
 
     fn order(&mut self, worker: usize, order: HarnessOrder) {
@@ -149,6 +154,7 @@ impl<A: AccessControl + Default> HarnessWorkers<A> {
         core: &mut Core<E, A>,
         mut is_late: impl FnMut() -> bool,
     ) -> Result<bool, E::Error> {
+        core.connections.workers.are_used = true;
         move_connections(core);
         let had_work = self.has_work(core);
         for (number, worker) in self.workers.iter_mut().enumerate() {
@@ -203,22 +209,25 @@ impl<A: AccessControl + Default> HarnessWorkers<A> {
 
 fn move_connections<E: Engine, A: AccessControl>(core: &mut Core<E, A>) {
     for session in core.connections.workers.movable.clone() {
-        let Some(moved) = core.give_up(session) else {
+        core.connections.workers.movable.remove(&session);
+        let peer = core.connections.get(session).and_then(|it| it.peer);
+        let export = |peer| Some((peer, core.export(session, WorkerReach::ThisLead)?));
+        let Some((peer, state)) = peer.and_then(export) else {
+            core.connections.resume(session);
             continue;
         };
         let worker = core.connections.workers.moved % WORKERS;
         if !core.connections.workers.inboxes.contains_key(&worker) {
             core.inform_workers();
-            let seed = core.seed(session).expect("it has given up a connection");
+            let seed = core.seed(session).expect("it has exported a connection");
             let orders = &mut core.connections.workers;
             orders.known = Some(seed.state().clone());
             orders.order(worker, HarnessOrder::Begin(seed.into()));
         }
         let orders = &mut core.connections.workers;
         orders.moved += 1;
-        orders.movable.remove(&session);
         orders.served.insert(session, worker);
-        orders.order(worker, HarnessOrder::Serve(moved));
+        orders.order(worker, HarnessOrder::Serve(session, peer, state));
     }
 }
 
@@ -244,7 +253,10 @@ impl<A: AccessControl + Default> HarnessWorker<A> {
         for order in orders {
             match order {
                 HarnessOrder::Begin(_) => unreachable!("it is the first"),
-                HarnessOrder::Serve(moved) => own.take_over(moved),
+                HarnessOrder::Serve(session, peer, state) => {
+                    own.import(session, peer, &state);
+                    own.connections.resume(session);
+                }
                 HarnessOrder::State(state, facts) => own.follow_core(*state, &facts),
                 HarnessOrder::Events(events) => own.receive_events(events),
                 HarnessOrder::Disconnect(session, reason) => own.disconnect(session, &reason),

@@ -370,7 +370,6 @@ impl LoopQuery for SetTracing {
             frontend.set_tracing(self.namespace, self.is_on);
         }
         (view.event_loop.connections).set_tracing(self.namespace, self.is_on);
-        view.run_on_workers(move |frontend, _| frontend.set_tracing(self.namespace, self.is_on));
     }
 }
 

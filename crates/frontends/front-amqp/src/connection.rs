@@ -60,6 +60,8 @@ pub(crate) enum AmqpConnectionPhase {
 pub(crate) enum CodecNotice {
     Tuned(Tuning),
     Opened,
+    /// The next frames may belong to a worker.
+    MayMove,
     ChannelClosed(ChannelNumber),
     /// A method of the channel waits for an answer.
     ChannelWaits(ChannelNumber),
@@ -85,7 +87,6 @@ pub(crate) struct AmqpConnection {
     pub client: AmqpClientInfo,
     pub liveness: Liveness,
     pub channels: AmqpChannels,
-    pub has_had_channel: bool,
     /// From connection.open until the session ends.
     pub counted: Option<CountedConnection>,
     pub pending: PendingMethods,
@@ -118,7 +119,6 @@ impl AmqpConnection {
             client: AmqpClientInfo::new(session, peer),
             liveness: Liveness::new(settings.amqp.handshake_timeout, cx),
             channels: AmqpChannels::default(),
-            has_had_channel: false,
             counted: None,
             pending: PendingMethods::default(),
             publishes: UnstoredPublishes::default(),
@@ -368,7 +368,6 @@ impl AmqpConnection {
         self.count_channel(scope)?;
         let prefetch = scope.shared.settings.amqp.default_consumer_prefetch;
         self.channels.open(number, prefetch);
-        self.has_had_channel = true;
         self.send(number, &Method::ChannelOpenOk, scope);
         let mut observer = scope.observer(self.session);
         observer.event("channel.created", || self.channel_headers(number));

@@ -13,7 +13,7 @@ pub(crate) struct SharedCounts(Arc<Mutex<AmqpCounts>>);
 
 #[derive(Default)]
 struct AmqpCounts {
-    /// Those that have entered a virtual host.
+    /// Those of the first instance that have entered a virtual host. The core counts the exported ones.
     connections: usize,
     channels: usize,
     user_channels: LimitedCounts<Arc<str>>,
@@ -25,6 +25,7 @@ struct AmqpCounts {
 pub(crate) struct CountedConnection {
     counts: SharedCounts,
     user: Arc<str>,
+    is_of_first: bool,
     channels: usize,
 }
 
@@ -49,12 +50,12 @@ impl SharedCounts {
         self.lock().connections
     }
 
-    /// Only the first instance has logins, so no other thread adds one after [`SharedCounts::connections`].
-    pub fn add_connection(&self, user: &Arc<str>) -> CountedConnection {
-        self.lock().connections += 1;
+    pub fn add_connection(&self, user: &Arc<str>, is_of_first: bool) -> CountedConnection {
+        self.lock().connections += usize::from(is_of_first);
         CountedConnection {
             counts: self.clone(),
             user: Arc::clone(user),
+            is_of_first,
             channels: 0,
         }
     }
@@ -117,7 +118,7 @@ impl CountedConnection {
 impl Drop for CountedConnection {
     fn drop(&mut self) {
         self.remove_channels(self.channels);
-        self.counts.lock().connections -= 1;
+        self.counts.lock().connections -= usize::from(self.is_of_first);
     }
 }
 

@@ -8,14 +8,13 @@ use declarations::rabbitmq::error::AmqpError;
 use gateway::access::{Credentials, Denied, Login, User};
 use gateway::common_limits;
 use gateway::first_bytes::{self, DetectedProtocol};
-use gateway::frontend::{CloseMode, EntryRefusal, Protocol};
+use gateway::frontend::{CloseMode, EntryRefusal, Protocol, ReplacedConnection};
 use gateway::sasl::{self, SaslResponse};
 use gateway::shell::Liveness;
 
 use crate::client::{AwaitedLogin, ChallengedClient, client_name};
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
 use crate::events::PROTOCOL;
-use crate::moving;
 
 const LOCALES: &[u8] = b"en_US";
 
@@ -107,6 +106,9 @@ impl AmqpConnection {
                 self.start_heartbeats(scope);
                 self.send(0, &Method::ConnectionOpenOk, scope);
                 self.announce_connection(scope);
+                if scope.cx.connections.offer_move(self.session) {
+                    self.notify(CodecNotice::MayMove);
+                }
                 Ok(())
             }
             (AmqpConnectionPhase::Running, Method::ConnectionUpdateSecret { new_secret, .. }) => {
@@ -157,18 +159,38 @@ impl AmqpConnection {
             ))
             .at(common_limits::AMQP_CONNECTIONS));
         }
+        self.enter_in_place_of(ReplacedConnection::None, vhost, scope)
+    }
+
+    /// The same on a worker. No limit refuses a connection that the first instance has admitted.
+    pub fn enter_vhost_again(
+        &mut self,
+        vhost: &str,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        self.enter_in_place_of(ReplacedConnection::Itself, vhost, scope)
+    }
+
+    fn enter_in_place_of(
+        &mut self,
+        replaced: ReplacedConnection,
+        vhost: &str,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let is_new = replaced != ReplacedConnection::Itself;
         let Some(namespace) = scope.cx.topology.namespace(vhost) else {
             return Err(AmqpError::not_allowed(format!("vhost {vhost} not found")));
         };
         let Some(user) = self.client.user() else {
             return Err(AmqpError::channel_error("the client is not logged in"));
         };
-        let entered = scope.cx.enter_namespace(self.session, user, namespace);
+        let entered = (scope.cx).enter_in_place_of(replaced, self.session, user, namespace);
         entered.map_err(|refusal| {
             // RabbitMQ checks the limits first. A refused connection must not count towards them.
             let limit = match refusal {
-                EntryRefusal::NoPermission => scope.cx.reached_limit(user, namespace),
-                EntryRefusal::NamespaceLimit(_)
+                EntryRefusal::NoPermission if is_new => scope.cx.reached_limit(user, namespace),
+                EntryRefusal::NoPermission
+                | EntryRefusal::NamespaceLimit(_)
                 | EntryRefusal::UserLimit(_)
                 | EntryRefusal::Memory => None,
             };
@@ -176,7 +198,7 @@ impl AmqpConnection {
         })?;
         self.namespace = namespace.id;
         self.vhost = Arc::clone(&namespace.spec.name);
-        self.counted = Some(scope.shared.counts.add_connection(user.id()));
+        self.counted = Some(scope.shared.counts.add_connection(user.id(), is_new));
         scope.cx.names = scope.cx.topology.scope(namespace.id);
         Ok(())
     }
@@ -297,9 +319,6 @@ impl AmqpConnection {
     ) {
         let login = result.map(|user| {
             scope.cx.connections.set_client(self.session, &user, client);
-            if moving::may_move(&user) {
-                scope.cx.connections.expect_move(self.session);
-            }
             self.client.set_user(user, self.session, mechanism);
         });
         let user = self.client.user().map(User::name);

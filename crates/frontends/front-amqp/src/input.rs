@@ -50,6 +50,8 @@ enum InputHold {
     Space,
     /// The frames of all suspended channels.
     Channels,
+    /// The decision whether the connection moves to a worker.
+    Move,
 }
 
 /// The next frame during an alarm.
@@ -75,7 +77,7 @@ impl AmqpInput {
         }
     }
 
-    /// Another node has read it.
+    /// The first instance has read it.
     pub fn skip_protocol_header(&mut self) {
         let _ = self.machine.step(b"AMQP\0\0\x09\x01");
     }
@@ -96,6 +98,7 @@ impl AmqpInput {
         (self.hold, self.is_interrupted) = (None, false);
         while !connection.is_paused()
             && self.undecided.is_none()
+            && self.hold.is_none()
             && let Some(rest) = input.next_frame(consumed, scope.cx)
         {
             let admitted = match self.frame_during_alarm(rest, connection, scope) {
@@ -198,7 +201,7 @@ impl AmqpInput {
             self.read_parked(channel, connection, scope);
         }
         let is_held = match self.hold {
-            None => false,
+            None | Some(InputHold::Move) => false,
             Some(InputHold::Space) => !self.parked.has_space(),
             Some(InputHold::Channels) => self.machine.has_suspended_channels(),
         };
@@ -308,6 +311,7 @@ impl AmqpInput {
             match notice {
                 CodecNotice::Tuned(tuning) => self.machine.tuned(&tuning),
                 CodecNotice::Opened => self.machine.opened(),
+                CodecNotice::MayMove => self.hold = Some(InputHold::Move),
                 CodecNotice::ChannelClosed(number) => {
                     self.machine.discard_channel(number);
                     self.undecided.take_if(|it| it.channel == number);

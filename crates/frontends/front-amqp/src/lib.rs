@@ -42,7 +42,6 @@ mod delivery;
 mod direct_reply;
 mod events;
 mod exchange;
-mod exporting;
 mod firehose;
 mod handshake;
 mod heartbeats;
@@ -79,7 +78,7 @@ use declarations::rabbitmq::federation;
 use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
-use gateway::served::{FrontendSeed, MovedState};
+use gateway::served::{FrontendSeed, WorkerReach};
 use gateway::shell::{CloseReason, Connection, Input, Revocation, Service, Shell, Signal};
 use jms::SharedJms;
 
@@ -155,20 +154,17 @@ impl FrontendHooks for AmqpFrontend {
         token::is_confirmed
     }
 
-    fn give_up(&mut self, session: SessionId) -> Option<MovedState> {
-        self.remove_for_worker(session)
-    }
-
     fn seed(&self) -> Option<FrontendSeed> {
         Some(self.seed_for_worker())
     }
 
-    fn take_over(&mut self, session: SessionId, state: MovedState, cx: &mut Context<'_>) {
-        self.add_moved(session, state, cx);
-    }
-
-    fn export(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<Vec<u8>> {
-        self.remove_for_node(session, cx)
+    fn export(
+        &mut self,
+        session: SessionId,
+        to: WorkerReach,
+        cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>> {
+        self.remove_for_worker(session, to, cx)
     }
 
     fn import(&mut self, session: SessionId, peer: Peer, state: &[u8], cx: &mut Context<'_>) {

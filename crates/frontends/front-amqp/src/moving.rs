@@ -1,54 +1,122 @@
-//! Moves a connection to the instance of a [worker](gateway::served), as soon as it has entered its virtual host.
+//! Moves a connection to the instance of a [worker](gateway::served), right behind connection.open-ok. Only the outcome
+//! of its handshake travels.
 //!
 //! These stay with the first instance:
 //! - STOMP clients, which share their state with the other clients of JMS;
-//! - users of an outside backend, whose rights and tokens are checked again later.
+//! - users of an outside backend, whose rights and tokens are checked again later;
+//! - a user with a limit of channels, unless the worker shares the counts of the first instance.
 
 use std::collections::BTreeSet;
 
+use amqp::tune::Tuning;
+use amqp::{FrameMax, ReplyCode, SaslMechanism, TableRef};
+use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{NamespaceId, SessionId};
 use broker::user_shares::ClaimedShares;
-use gateway::access::User;
-use gateway::frontend::{Context, Frontend};
-use gateway::served::{FrontendSeed, MovedState};
+use declarations::rabbitmq::error::AmqpError;
+use gateway::access::{User, UserKind};
+use gateway::frontend::{Context, Frontend, Peer};
+use gateway::served::{FrontendSeed, WorkerReach};
+use gateway::shell::Service;
 
-use crate::connection::{AmqpConnection, AmqpConnectionPhase};
+use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
 use crate::counts::SharedCounts;
-use crate::input::AmqpInput;
-use crate::slot::AmqpSlot;
 use crate::{AmqpFrontend, AmqpSettings};
 
-type MovedSlot = (AmqpInput, AmqpConnection);
+/// Their places are sent between nodes.
+const MECHANISMS: [SaslMechanism; 5] = [
+    SaslMechanism::Plain,
+    SaslMechanism::Amqplain,
+    SaslMechanism::External,
+    SaslMechanism::Anonymous,
+    SaslMechanism::ChallengeDemo,
+];
 
-pub(crate) fn may_move(user: &User) -> bool {
-    user.backend().is_none()
+struct Handshake<'a> {
+    tuning: Tuning,
+    mechanism: usize,
+    properties: TableRef<'a>,
+    user: &'a str,
+    vhost: &'a str,
+}
+
+impl<'a> Handshake<'a> {
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.put_number(self.tuning.channel_max.into());
+        out.put_number(self.tuning.frame_max.octets().into());
+        out.put_number(self.tuning.heartbeat_s.into());
+        out.put_number(self.mechanism as u64);
+        out.put_bytes(self.properties.as_bytes());
+        out.put_str(self.user);
+        out.put_str(self.vhost);
+        out
+    }
+
+    fn decode(bytes: &'a [u8]) -> Result<Handshake<'a>, Undecodable> {
+        const DAMAGED: Undecodable = Undecodable("handshake");
+        let reader = &mut ByteReader::new(bytes);
+        let short = |number: u32| u16::try_from(number).map_err(|_| DAMAGED);
+        Ok(Handshake {
+            tuning: Tuning {
+                channel_max: short(reader.u32()?)?,
+                frame_max: FrameMax::new(reader.u32()?).ok_or(DAMAGED)?,
+                heartbeat_s: short(reader.u32()?)?,
+            },
+            mechanism: Some(reader.u32()? as usize)
+                .filter(|it| *it < MECHANISMS.len())
+                .ok_or(DAMAGED)?,
+            properties: TableRef::parse(reader.bytes()?).map_err(|_| DAMAGED)?,
+            user: reader.str()?,
+            vhost: reader.str()?,
+        })
+    }
 }
 
 impl AmqpFrontend {
-    pub(crate) fn remove_for_worker(&mut self, session: SessionId) -> Option<MovedState> {
-        if self.shell.get(session)?.connection.phase() != AmqpConnectionPhase::Running {
-            return None;
-        }
-        let slot = self.shell.remove(session)?;
-        let moved: MovedSlot = (slot.input, slot.connection);
-        Some(Box::new(moved))
-    }
-
-    pub(crate) fn add_moved(
+    pub(crate) fn remove_for_worker(
         &mut self,
         session: SessionId,
-        state: MovedState,
+        to: WorkerReach,
+        cx: &Context<'_>,
+    ) -> Option<Vec<u8>> {
+        let connection = &self.shell.get(session)?.connection;
+        let client = &connection.client;
+        let user = client.user().filter(|it| it.kind == UserKind::Stored)?;
+        if connection.phase() != AmqpConnectionPhase::Running
+            || user.backend().is_some()
+            || connection.is_ended()
+            || to == WorkerReach::AnyLead && cx.topology.user(user.id())?.channels_max.is_some()
+        {
+            return None;
+        }
+        let handshake = Handshake {
+            tuning: connection.tuning,
+            mechanism: (MECHANISMS.iter()).position(|it| it.name() == client.mechanism())?,
+            properties: TableRef::parse(client.properties()).ok()?,
+            user: user.id(),
+            vhost: &connection.vhost,
+        };
+        let state = handshake.encode();
+        self.shell.remove(session).map(|_| state)
+    }
+
+    pub(crate) fn add_exported(
+        &mut self,
+        session: SessionId,
+        peer: Peer,
+        state: &[u8],
         cx: &mut Context<'_>,
     ) {
-        let (input, mut connection): MovedSlot = *state.downcast().expect("it is one of ours");
-        // Each event loop has its own steady clock.
-        connection.start_heartbeats(&self.scope(cx));
-        let slot = AmqpSlot {
-            input,
-            stomp: None,
-            connection,
-        };
-        self.shell.insert(session, slot);
+        self.accept(session, peer, cx);
+        self.with(session, cx, |slot, scope| {
+            slot.input.skip_protocol_header();
+            let connection = &mut slot.connection;
+            connection.enter(AmqpConnectionPhase::Opening);
+            if let Err(error) = connection.continue_after(state, scope) {
+                connection.close(error, (0, 0), scope);
+            }
+        });
     }
 
     pub(crate) fn seed_for_worker(&self) -> FrontendSeed {
@@ -69,5 +137,28 @@ impl AmqpFrontend {
         (shared.counts, shared.consumers, shared.is_first) = (counts, consumers, false);
         frontend.shell.state.traced = traced;
         frontend.boxed()
+    }
+}
+
+impl AmqpConnection {
+    fn continue_after(
+        &mut self,
+        handshake: &[u8],
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let forced = |text: String| AmqpError::new(ReplyCode::ConnectionForced, text);
+        let handshake = Handshake::decode(handshake).map_err(|it| forced(it.to_string()))?;
+        self.tuning = handshake.tuning;
+        self.notify(CodecNotice::Tuned(self.tuning));
+        self.notify(CodecNotice::Opened);
+        self.client.set_properties(handshake.properties);
+        let user = scope.cx.topology.user(handshake.user);
+        let user = user.ok_or_else(|| forced(format!("user '{}' is deleted", handshake.user)))?;
+        let mechanism = MECHANISMS[handshake.mechanism];
+        (self.client).set_user(User::stored(user), self.session, mechanism);
+        self.enter_vhost_again(handshake.vhost, scope)?;
+        self.enter(AmqpConnectionPhase::Running);
+        self.start_heartbeats(scope);
+        Ok(())
     }
 }

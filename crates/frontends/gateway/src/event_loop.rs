@@ -453,7 +453,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.forget(session);
     }
 
-    /// The same for a connection of a registered worker. A lead that waits for its workers has no front ends yet.
+    /// The same for a served connection. A lead that waits for its workers has no front ends yet.
     pub fn closed_at_worker(&mut self, session: SessionId) {
         self.note_close(session);
         self.forget(session);

@@ -24,7 +24,7 @@ use crate::expiry::EXPIRED;
 use crate::operated::OperatedFrontend;
 use crate::report::ConsumerReport;
 use crate::resume::Interruption;
-use crate::served::{FrontendSeed, MovedState};
+use crate::served::{FrontendSeed, WorkerReach};
 use crate::serving::{PartitionEnds, ServingNodes, SlaveProgress};
 pub use connections::{
     CLOSED_BY_CLIENT, CloseMode, Connections, UNAUTHENTICATED_BYTES_MAX,
@@ -136,6 +136,8 @@ pub enum ReplacedConnection {
     None,
     OfOtherUser,
     OfSameUser,
+    /// It has moved to a worker, and the core still counts it.
+    Itself,
 }
 
 /// Who a client is according to its TLS certificate.
@@ -305,23 +307,19 @@ pub trait FrontendHooks {
     ) {
     }
 
-    /// Removes a connection that has [asked to move](Connections::expect_move), so that a [worker](crate::served) can
-    /// serve it. `None`: not now.
-    fn give_up(&mut self, _session: SessionId) -> Option<MovedState> {
-        None
-    }
-
-    /// Creates the instance for a worker. A front end that gives up connections must have one.
+    /// Creates the instance for a [worker](crate::served). A front end that exports connections must have one.
     fn seed(&self) -> Option<FrontendSeed> {
         None
     }
 
-    /// Adds a connection that the first instance has given up.
-    fn take_over(&mut self, _session: SessionId, _state: MovedState, _cx: &mut Context<'_>) {}
-
-    /// Like [`FrontendHooks::give_up`], for a worker that may be in another process. The connection must not have given
-    /// a command, because it goes on as another session. `None`: it stays here.
-    fn export(&mut self, _session: SessionId, _cx: &mut Context<'_>) -> Option<Vec<u8>> {
+    /// Removes a connection that has [offered to move](Connections::offer_move), and returns its state. It may go on as
+    /// another session. `None`: it stays here.
+    fn export(
+        &mut self,
+        _session: SessionId,
+        _to: WorkerReach,
+        _cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>> {
         None
     }
 

@@ -7,8 +7,9 @@
 //! `http`; the server gets them as [`parts`].
 //!
 //! Invariants:
-//! - Only the reactor's thread uses connections, front ends, the node and the store's owner side.
-//!   The store's threads only wake it. A worker has only the socket and the TLS of a connection.
+//! - Only the reactor's thread uses the node and the store's owner side. The store's threads only wake it.
+//! - One thread has the socket of a connection, and one its front end: the reactor or a worker. `net::served` draws
+//!   these three ways. Only the reactor checks logins, counts connections and pauses deliveries.
 //! - The broker has one clock, which never goes back. Its value is constant within a turn.
 //! - A disk error ends the process with an error that says what failed. Data that was not synced is
 //!   never confirmed.

@@ -8,7 +8,7 @@
 //!   checkpoint if one is due
 //!
 //! For the sockets that workers have, it exchanges a batch with each [trunk](crate::net::trunk) instead. For the
-//! connections that they serve, that batch has commands and events (`served`, and in a cluster `registered`).
+//! connections that they serve, that batch has commands and events (`served`).
 //!
 //! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
 //! lease, it serves no client. Without a lead it still accepts them, for the relay (`routing`).
@@ -35,7 +35,6 @@ mod dialling;
 mod discovering;
 mod drops;
 mod exhaustions;
-mod exporting;
 pub mod frontend_panics;
 mod grpc;
 mod handshakes;
@@ -51,8 +50,6 @@ mod operated;
 pub(crate) mod pauses;
 mod ports;
 mod proxied;
-mod registered;
-mod registering;
 mod relayed;
 mod resting;
 mod resuming;
@@ -206,7 +203,7 @@ pub(crate) struct Reactor {
     lingering: LingeringSockets,
     carried: carrying::CarriedState,
     /// Set if this node's AMQP clients can outlast a lead.
-    registering: Option<registering::Registering>,
+    reattachment: Option<served::Reattachment>,
     /// The sockets that this turn has closed because their peers have.
     hang_ups: usize,
     pauses: pauses::PauseDetector,
@@ -299,7 +296,7 @@ impl Reactor {
             scratch: vec![0; 2 * READ_BYTES],
             lingering: LingeringSockets::default(),
             carried: carrying::CarriedState::default(),
-            registering: None,
+            reattachment: None,
             hang_ups: 0,
             pauses: pauses::PauseDetector::default(),
             lead,
@@ -358,7 +355,7 @@ impl Reactor {
         self.keep_shared_settings()?;
         self.keep_serving_nodes();
         self.open_or_close_ports()?;
-        self.start_registering();
+        self.start_reattaching();
         self.route_clients();
         self.share_operated_changes();
         self.mailbox.reply();
@@ -407,7 +404,7 @@ impl Reactor {
         self.hang_ups = 0;
         self.note_readiness();
         self.receive_from_peers()?;
-        self.keep_registered();
+        self.keep_hosts();
         let work = match self.may_serve() {
             true => self.serve_clients(start)?,
             false => self.stand_by(start)?,
@@ -435,8 +432,8 @@ impl Reactor {
         self.check_passwords();
         self.accept();
         work.messages = self.submit()?;
-        work.messages += self.submit_served()?;
-        work.messages += self.submit_registered()?;
+        work.messages += self.submit_queued()?;
+        work.messages += self.submit_reattaching()?;
         if self.may_sync_inline() {
             self.poll_late_arrivals(&mut work)?;
             work.messages += self.event_loop.commit()?.unwrap_or(0);
@@ -459,7 +456,6 @@ impl Reactor {
         self.share_paces();
         self.flush();
         self.move_connections();
-        self.export_connections();
         self.release_held();
         self.close_ended(sockets::CLOSES_MAX);
         self.linger();
@@ -528,7 +524,7 @@ impl Reactor {
         let event_loop = &self.event_loop;
         if event_loop.has_work()
             || event_loop.connections.has_resumed()
-            || event_loop.connections.workers.has_batch() && !self.disk_is_behind()
+            || event_loop.connections.hosts.has_batch() && !self.disk_is_behind()
         {
             return Some(Duration::ZERO);
         }
@@ -545,7 +541,7 @@ impl Reactor {
             clocked,
             outgoing,
             self.refusal_timeout(),
-            self.registered_timeout(),
+            self.hosts_timeout(),
             self.sockets_timeout(),
         ];
         timeouts.into_iter().flatten().min()

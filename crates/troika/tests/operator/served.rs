@@ -47,8 +47,9 @@ impl LoopQuery for CountServed {
     fn answer(self, view: &mut LoopView<'_>) -> [usize; 2] {
         let (mut counts, connections) = ([0; 2], &mut view.event_loop.connections);
         for slot in connections.slots() {
-            if let Some(worker) = connections.at(slot).and_then(|it| it.served_by) {
-                counts[usize::from(worker)] += 1;
+            let session = connections.at(slot).map(|it| it.session);
+            if let Some(worker) = session.and_then(|it| connections.serving_worker(it)) {
+                counts[worker] += 1;
             }
         }
         counts
@@ -65,10 +66,8 @@ impl LoopQuery for PlantPanic {
         let connections = &mut view.event_loop.connections;
         let mut slots = connections.slots();
         let session = slots.find_map(|it| Some(connections.at(it)?.session));
-        view.run_on_workers(move |frontend, _| {
-            let report = frontend.connection_report(session.unwrap());
-            assert!(report.is_none(), "the planted bug");
-        });
+        let worker = connections.serving_worker(session.unwrap()).unwrap();
+        connections.call_at_host(worker, || panic!("the planted bug"));
     }
 }
 

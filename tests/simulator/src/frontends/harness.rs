@@ -165,7 +165,7 @@ impl SimHarness {
             local: end(5_672),
         };
         let event_loop = self.node.event_loop();
-        event_loop.connections.open(session);
+        event_loop.connections.open(session).peer = Some(peer);
         event_loop.opened(session, peer);
         session
     }

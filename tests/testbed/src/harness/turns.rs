@@ -13,6 +13,7 @@ const READ_BYTES: usize = 256 << 10;
 impl GatewayHarness {
     /// From now on, [`GatewayHarness::run`] moves connections to workers, as a server with I/O threads does.
     pub fn use_workers(&mut self) {
+        self.event_loop.connections.workers.are_used = true;
         self.workers
             .get_or_insert_with(|| HarnessWorkers::new(self.entropy.clone()));
     }

@@ -137,7 +137,7 @@ pub(crate) fn connection_at(
     };
     let report = report.or_else(|| connection.is_served().then(empty))?;
     let mqtt = (frontend.as_mqtt()).and_then(|it| it.client_report(connection.session));
-    let (client, transferred) = (connection.client.as_ref(), connection.transferred_bytes());
+    let client = connection.client.as_ref();
     Some(ConnectionDetails {
         session: connection.session,
         slot,
@@ -149,8 +149,8 @@ pub(crate) fn connection_at(
         backend: client.and_then(|it| it.backend()).map(str::to_owned),
         client: client.map_or("", |client| client.name()).into(),
         opened_at: connection.opened_at,
-        received_bytes: transferred.received,
-        sent_bytes: transferred.sent,
+        received_bytes: connection.received_bytes,
+        sent_bytes: connection.sent_bytes,
         tls: connection.client_tls().map(|tls| tls.details),
         relayed_by: connection.relayed.as_ref().map(|it| it.member.name.clone()),
         report,

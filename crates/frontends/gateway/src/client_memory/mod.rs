@@ -120,12 +120,6 @@ impl ClientMemory {
         self.clients.get(&session).map(|it| it.own.holder())
     }
 
-    /// What [`ClientMemory::enter`] has got.
-    pub fn account_of(&self, session: SessionId) -> Option<(MemoryHolder, usize)> {
-        let client = self.clients.get(&session)?;
-        Some((client.own.holder().clone(), client.socket_bytes))
-    }
-
     pub fn enter(&mut self, session: SessionId, holder: &MemoryHolder, socket_bytes: usize) {
         let charges = ClientCharges {
             own: holder.charge(MemoryKind::Connections, socket_bytes as u64),

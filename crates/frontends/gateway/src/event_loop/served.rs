@@ -11,34 +11,18 @@ use broker::work::cost;
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use crate::frontend::{FrontendKind, Peer};
 use crate::frontends::Frontends;
-use crate::served::{CoreState, CoreView, LoopSeed, MovedConnection, ServedEvents, TrunkEngine};
+use crate::served::{CoreState, CoreView, LoopSeed, ServedEvents, TrunkEngine, WorkerReach};
 
 impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
-    /// Takes a connection from its front end, for a worker. `None`: not now. The commands that it has given so far
-    /// must be executed before those of the worker.
-    pub fn give_up(&mut self, session: SessionId) -> Option<MovedConnection> {
-        let (holder, socket_bytes) = self.memory.account_of(session)?;
-        if self.awaits_turn(session) {
-            return None;
-        }
-        let state = self.with_frontend(session, |frontend, _| frontend.give_up(session))?;
-        self.forget(session);
-        Some(MovedConnection {
-            session,
-            state,
-            holder,
-            socket_bytes,
-        })
-    }
-
-    /// Takes a connection from its front end, for a worker that may be in another process. `None`: it stays here.
-    pub fn export(&mut self, session: SessionId) -> Option<Vec<u8>> {
-        let state = self.with_frontend(session, |frontend, cx| frontend.export(session, cx))?;
+    /// Takes a connection from its front end, for a worker. `None`: it stays here. The commands that it has given so
+    /// far must be executed before those of the worker.
+    pub fn export(&mut self, session: SessionId, to: WorkerReach) -> Option<Vec<u8>> {
+        let state = self.with_frontend(session, |it, cx| it.export(session, to, cx))?;
         self.forget(session);
         Some(state)
     }
 
-    /// For the first connection that a worker gets. `None` if its front end gives up no connection.
+    /// For the first connection that a worker gets. `None` if its front end exports no connection.
     pub fn seed(&mut self, session: SessionId) -> Option<LoopSeed> {
         let is_recording = self.is_recording();
         Some(LoopSeed {
@@ -102,13 +86,7 @@ impl<C: ConnectionBuffers, A: AccessControl> EventLoop<TrunkEngine, C, A> {
         event_loop
     }
 
-    pub fn take_over(&mut self, moved: MovedConnection) {
-        let session = moved.session;
-        (self.memory).enter(session, &moved.holder, moved.socket_bytes);
-        self.with_frontend(session, |it, cx| it.take_over(session, moved.state, cx));
-    }
-
-    /// Continues what [`EventLoop::export`] has returned, as another session.
+    /// Continues what [`EventLoop::export`] has returned.
     pub fn import(&mut self, session: SessionId, peer: Peer, state: &[u8]) {
         self.with_frontend(session, |it, cx| it.import(session, peer, state, cx));
     }

@@ -64,9 +64,11 @@ pub trait Connections {
     fn pass_on(&mut self, _session: SessionId, _protocol: Protocol) -> bool {
         false
     }
-    /// The front end may [give up](super::FrontendHooks::give_up) this connection once it has entered its namespace.
-    /// Must be called at the login.
-    fn expect_move(&mut self, _session: SessionId) {}
+    /// The connection has just entered its namespace, and may be [exported](super::FrontendHooks::export). With `true`,
+    /// this call of the front end must consume nothing more. The rest is offered to whoever has the connection next.
+    fn offer_move(&mut self, _session: SessionId) -> bool {
+        false
+    }
     /// How many connections were [exported](super::FrontendHooks::export) and are still open.
     fn exported_count(&self) -> usize {
         0

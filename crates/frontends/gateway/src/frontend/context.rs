@@ -220,19 +220,41 @@ impl<'a> Context<'a> {
                 .open_session(session, user.id(), namespace.id)
         });
         if let Some(holder) = &holder
-            && replaced != ReplacedConnection::OfSameUser
+            && matches!(
+                replaced,
+                ReplacedConnection::None | ReplacedConnection::OfOtherUser
+            )
             && holder
                 .admits(MemoryKind::Connections, socket_bytes as u64)
                 .is_err()
         {
             return refuse(Limit::MEMORY, EntryRefusal::Memory);
         }
+        if replaced != ReplacedConnection::Itself
+            && let Err((limit, refusal)) = self.count_connection(replaced, session, user, namespace)
+        {
+            return refuse(limit, refusal);
+        }
+        self.expiries.enter(session, user);
+        if let Some(holder) = &holder {
+            self.memory.enter(session, holder, socket_bytes);
+        }
+        Ok(())
+    }
+
+    fn count_connection(
+        &mut self,
+        replaced: ReplacedConnection,
+        session: SessionId,
+        user: &User,
+        namespace: &Namespace,
+    ) -> Result<(), (Limit, EntryRefusal)> {
         let max = namespace.spec.connections_max;
         let max = max.filter(|_| replaced == ReplacedConnection::None);
         let max = max.unwrap_or(u64::MAX);
         if !self.connections.set_namespace(session, namespace.id, max) {
             let limit = Limit::set_by("connections of a virtual host", "max-connections");
-            return refuse(limit, EntryRefusal::NamespaceLimit(max));
+            return Err((limit, EntryRefusal::NamespaceLimit(max)));
         }
         let known = self.topology.user(user.id());
         let max = known.and_then(|known| known.connections_max);
@@ -240,11 +262,7 @@ impl<'a> Context<'a> {
         let max = max.unwrap_or(u64::MAX);
         if !self.connections.set_user(session, user.id(), max) {
             let limit = Limit::set_by("connections of a user", "max-connections");
-            return refuse(limit, EntryRefusal::UserLimit(max));
-        }
-        self.expiries.enter(session, user);
-        if let Some(holder) = &holder {
-            self.memory.enter(session, holder, socket_bytes);
+            return Err((limit, EntryRefusal::UserLimit(max)));
         }
         Ok(())
     }

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A connection begins in the core, which checks its login and counts it. Then its front end may
-//! [give it up](crate::frontend::FrontendHooks::give_up), and another instance of that front end *serves* it under the
-//! same session. This module has no thread and no socket: the server or a test carries the batches.
+//! [export](crate::frontend::FrontendHooks::export) it, and another instance of that front end *serves* it. This module
+//! has no thread and no socket: the server or a test carries the batches.
 //!
 //! Invariants for whoever carries them:
 //! - Each direction keeps its order.
@@ -20,10 +20,6 @@ mod engine;
 mod events;
 mod questions;
 
-use std::any::Any;
-
-use broker::id::SessionId;
-use broker::memory::MemoryHolder;
 use broker::node::Node;
 use broker::topology::Topology;
 
@@ -33,8 +29,15 @@ pub use engine::TrunkEngine;
 pub use events::{ServedEvents, output_of};
 pub use questions::{WorkerAnswer, WorkerQuestion};
 
-/// A connection in the form that only its front end knows.
-pub type MovedState = Box<dyn Any + Send>;
+/// With which leads a worker keeps its connections.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WorkerReach {
+    /// Its front end is made from that of this lead, and shares its counts.
+    ThisLead,
+    /// It may be on another node.
+    AnyLead,
+}
+
 /// Creates a further instance of a front end, which shares the limits of the first.
 pub type FrontendSeed = Box<dyn FnOnce() -> Box<dyn Frontend> + Send>;
 
@@ -93,12 +96,4 @@ impl LoopSeed {
     pub fn state(&self) -> &CoreState {
         &self.state
     }
-}
-
-/// A connection on its way to a worker.
-pub struct MovedConnection {
-    pub session: SessionId,
-    pub(crate) state: MovedState,
-    pub(crate) holder: MemoryHolder,
-    pub(crate) socket_bytes: usize,
 }

@@ -34,12 +34,12 @@ pub struct WorkerAnswer {
     pub connections: Vec<(SessionId, ConnectionReport)>,
     /// The first connection that there was no room for.
     pub left_out: Option<SessionId>,
-    /// The received and the sent bytes of those connections, unless the core can count them itself.
+    /// The received and the sent bytes of those connections.
     pub transferred: Vec<(SessionId, (u64, u64))>,
     pub consumers: Vec<(SessionId, ConsumerReport)>,
     pub counters: ClientCounters,
     pub traffic: TrafficReport,
-    /// The same, if the core cannot count it itself.
+    /// Empty if the worker shares these counts with the core.
     pub churn: ChurnCounters,
     pub addresses: Vec<AddressCounters>,
 }

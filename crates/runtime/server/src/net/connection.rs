@@ -1,6 +1,7 @@
 //! One connection: a socket, the bytes that its front end has not consumed, and the bytes to send.
 
 mod carried;
+mod entry;
 mod framed;
 mod queued;
 mod sending;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use mio::Registry;
+use mio::event::Event;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
@@ -30,6 +32,8 @@ use crate::net::websocket::WebSocketStream;
 use crate::nodes::relay::RelayOrigin;
 use crate::nodes::relay::header::ClientTls;
 use carried::CarriedStream;
+pub(crate) use entry::LeftSocket;
+pub use entry::ServedEntry;
 use queued::QueuedOutput;
 pub use stage::ConnectionStage;
 
@@ -53,10 +57,9 @@ const DUPLEX_UNSENT_BYTES_MAX: usize = 64 << 20;
 pub struct Connection {
     pub session: SessionId,
     pub peer: Peer,
-    /// `None` if it is carried.
-    socket: Option<TcpStream>,
-    /// A worker has the socket and its TLS.
-    carried: Option<Box<CarriedStream>>,
+    way: ConnectionWay,
+    /// It has offered to move to a host, and is not read until the reactor has decided.
+    pub is_moving: bool,
     /// Not consumed by the front end yet: an incomplete frame, or commands behind one that waits
     /// for an answer.
     unread: PaddedBytes,
@@ -116,22 +119,52 @@ pub struct Connection {
     pub dialled: Option<Box<DialOrigin>>,
     /// See `Connections::set_duplex`.
     pub is_duplex: bool,
-    /// See `Connections::expect_move`.
-    pub expects_move: bool,
-    pub export: ExportStage,
-    /// The worker that has its socket and its front end, unless that is a registered one.
-    pub served_by: Option<u8>,
 }
 
-/// How far a connection is on its way to a [registered](crate::net::registered) worker.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ExportStage {
-    /// It stays with this lead.
-    None,
-    /// After its handshake.
-    Expected,
-    /// It is in the table's list, and is not read.
-    Queued,
+/// Who has the socket and its TLS, and where the front end runs: see [`crate::net::served`]. On a worker, each
+/// connection is direct.
+pub(crate) enum ConnectionWay {
+    Direct(TcpStream),
+    /// A worker passes the bytes.
+    Carried(Box<CarriedStream>),
+    /// A worker runs the front end.
+    Served(Box<ServedEntry>),
+}
+
+impl ConnectionWay {
+    fn socket(&mut self) -> &mut TcpStream {
+        match self {
+            ConnectionWay::Direct(socket) => socket,
+            ConnectionWay::Carried(_) | ConnectionWay::Served(_) => panic!("a worker has it"),
+        }
+    }
+
+    #[inline]
+    fn carried(&self) -> Option<&CarriedStream> {
+        match self {
+            ConnectionWay::Carried(carried) => Some(carried),
+            ConnectionWay::Direct(_) | ConnectionWay::Served(_) => None,
+        }
+    }
+
+    #[inline]
+    fn carried_mut(&mut self) -> Option<&mut CarriedStream> {
+        match self {
+            ConnectionWay::Carried(carried) => Some(carried),
+            ConnectionWay::Direct(_) | ConnectionWay::Served(_) => None,
+        }
+    }
+}
+
+/// What belongs to a socket, and nothing that a lead has decided about it.
+pub struct StreamState {
+    unread: PaddedBytes,
+    out: Vec<u8>,
+    sent: usize,
+    queued_output: Option<Box<QueuedOutput>>,
+    tls: Option<Box<TlsStream>>,
+    listener: Option<ListenerName>,
+    listener_place: Option<Arc<()>>,
 }
 
 /// What a front end has dialled.
@@ -149,6 +182,16 @@ pub struct PendingClose {
     pub deadline: Instant,
     /// The peer has closed its side.
     pub peer_closed: bool,
+}
+
+/// What a poll has newly told of the peer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum PeerNews {
+    None,
+    /// It has closed its side.
+    Closed,
+    /// Both directions are closed, or the socket has an error.
+    HungUp,
 }
 
 /// Result of a read.
@@ -196,18 +239,15 @@ impl Connection {
     }
 
     pub fn new(session: SessionId, peer: Peer, socket: TcpStream) -> Connection {
-        Connection {
-            socket: Some(socket),
-            ..Connection::without_socket(session, peer)
-        }
+        Connection::with_way(session, peer, ConnectionWay::Direct(socket))
     }
 
-    fn without_socket(session: SessionId, peer: Peer) -> Connection {
+    fn with_way(session: SessionId, peer: Peer, way: ConnectionWay) -> Connection {
         Connection {
             session,
             peer,
-            socket: None,
-            carried: None,
+            way,
+            is_moving: false,
             unread: PaddedBytes::default(),
             out: Vec::new(),
             splices: None,
@@ -241,44 +281,65 @@ impl Connection {
             local_user: None,
             dialled: None,
             is_duplex: false,
-            expects_move: false,
-            export: ExportStage::None,
-            served_by: None,
         }
     }
 
-    /// Whether its front end runs on a worker.
-    pub fn is_served(&self) -> bool {
-        self.served_by.is_some() || self.session.worker().is_some()
-    }
-
     pub fn socket_mut(&mut self) -> &mut TcpStream {
-        own(&mut self.socket)
+        self.way.socket()
     }
 
-    pub fn take_socket(&mut self) -> TcpStream {
-        self.socket.take().expect("it is not carried")
+    pub fn into_socket(self) -> TcpStream {
+        match self.way {
+            ConnectionWay::Direct(socket) => socket,
+            ConnectionWay::Carried(_) | ConnectionWay::Served(_) => panic!("a worker has it"),
+        }
     }
 
     pub(crate) fn leave_poll(&mut self, registry: &Registry) {
-        if let Some(socket) = &mut self.socket {
+        if let ConnectionWay::Direct(socket) = &mut self.way {
             // Fails only if it is not registered.
             let _ = registry.deregister(socket);
         }
     }
 
-    /// Lets the system probe the peer whenever it is silent.
+    /// Lets the system probe the peer whenever it is silent. A host does that by itself.
     pub(crate) fn keep_alive(&self) {
-        if let Some(carried) = &self.carried {
-            carried.send(TrunkFrame::Probe);
-        } else if let Some(socket) = &self.socket {
-            crate::net::keep_alive(socket);
+        match &self.way {
+            ConnectionWay::Direct(socket) => crate::net::keep_alive(socket),
+            ConnectionWay::Carried(carried) => carried.send(TrunkFrame::Probe),
+            ConnectionWay::Served(_) => {}
         }
     }
 
-    /// Takes over what belongs to the socket of `old`, and nothing that a lead has decided about it.
-    pub fn continue_stream_of(&mut self, mut old: Connection) {
-        old.end_splices(0);
+    /// A broken socket is readable and writable, so that the next read or write finds the error.
+    pub(crate) fn note_readiness(&mut self, event: &Event) -> PeerNews {
+        let is_hung_up = event.is_error() || event.is_write_closed();
+        let is_closed = event.is_read_closed() || is_hung_up;
+        let news = match is_hung_up {
+            true => PeerNews::HungUp,
+            false if is_closed && !self.peer_closed => PeerNews::Closed,
+            false => PeerNews::None,
+        };
+        self.peer_closed |= is_closed;
+        self.readable |= event.is_readable() || is_closed;
+        self.writable |= event.is_writable() || is_hung_up;
+        news
+    }
+
+    pub fn take_stream(&mut self) -> StreamState {
+        self.end_splices(0);
+        StreamState {
+            unread: self.take_unread(),
+            out: std::mem::take(&mut self.out),
+            sent: std::mem::take(&mut self.sent),
+            queued_output: self.queued_output.take(),
+            tls: self.tls.take(),
+            listener: self.listener,
+            listener_place: self.listener_place.take(),
+        }
+    }
+
+    pub fn continue_stream(&mut self, old: StreamState) {
         self.queued_output = old.queued_output;
         (self.unread, self.out, self.sent) = (old.unread, old.out, old.sent);
         (self.listener, self.listener_place) = (old.listener, old.listener_place);
@@ -366,11 +427,11 @@ impl Connection {
             return self.read_encrypted(scratch, front, room);
         }
         let room = &mut scratch[front..front + room];
-        if self.carried.is_some() {
+        let ConnectionWay::Direct(socket) = &mut self.way else {
             return self.read_carried(room, front);
-        }
+        };
         loop {
-            match own(&mut self.socket).read(room) {
+            match socket.read(room) {
                 Ok(0) => {
                     self.readable = false;
                     return SocketRead::Closed;
@@ -411,11 +472,7 @@ impl Connection {
         let room = room.min(free.len() - records_bytes);
         let (plaintext, records) = free.split_at_mut(room);
         let read = loop {
-            match tls.read(
-                own(&mut self.socket),
-                plaintext,
-                &mut records[..records_bytes],
-            ) {
+            match tls.read(self.way.socket(), plaintext, &mut records[..records_bytes]) {
                 Ok(read) => break read,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => {
@@ -444,10 +501,11 @@ impl Connection {
         if let Some(origin) = &self.grpc {
             return origin.tls.clone();
         }
-        match (&self.relayed, &self.carried) {
+        match (&self.relayed, &self.way) {
             (Some(origin), _) => origin.tls.clone(),
-            (None, Some(carried)) => carried.tls.as_deref().cloned(),
-            (None, None) => self.tls.as_ref().map(|tls| ClientTls {
+            (None, ConnectionWay::Carried(carried)) => carried.tls.as_deref().cloned(),
+            (None, ConnectionWay::Served(entry)) => entry.tls.clone(),
+            (None, ConnectionWay::Direct(_)) => self.tls.as_ref().map(|tls| ClientTls {
                 details: tls.details(),
                 user: tls.client_name.clone(),
             }),
@@ -455,10 +513,11 @@ impl Connection {
     }
 
     pub fn tls_identity(&self) -> TlsIdentity {
-        let user = match (&self.relayed, &self.carried) {
+        let user = match (&self.relayed, &self.way) {
             (Some(origin), _) => origin.tls.as_ref().map(|tls| &tls.user),
-            (None, Some(carried)) => carried.tls.as_ref().map(|tls| &tls.user),
-            (None, None) => self.tls.as_ref().map(|tls| &tls.client_name),
+            (None, ConnectionWay::Carried(carried)) => carried.tls.as_ref().map(|tls| &tls.user),
+            (None, ConnectionWay::Served(entry)) => entry.tls.as_ref().map(|tls| &tls.user),
+            (None, ConnectionWay::Direct(_)) => self.tls.as_ref().map(|tls| &tls.client_name),
         };
         // A browser shows its certificate for any page.
         let is_borrowed = self.websocket.as_ref().is_some_and(|it| it.is_foreign_page);
@@ -515,7 +574,7 @@ impl Connection {
                 CloseMode::AfterFlush | CloseMode::AwaitPeer => false,
             },
         };
-        let is_paused = self.read_paused || self.export == ExportStage::Queued;
+        let is_paused = self.read_paused || self.is_moving;
         takes_answers && !is_paused && self.unread_len() < limits.unread_bytes
     }
 
@@ -547,28 +606,28 @@ impl Connection {
     /// Closes our side of the connection.
     pub fn shut_down_write(&mut self) {
         self.close_framed();
-        if let Some(carried) = &self.carried {
+        if let Some(carried) = self.way.carried() {
             return carried.send(TrunkFrame::HalfClose);
         }
         if let Some(tls) = &mut self.tls {
-            tls.close(own(&mut self.socket));
+            tls.close(self.way.socket());
         }
         // Fails only if the connection is broken, which needs no handling.
-        let _ = own(&mut self.socket).shutdown(std::net::Shutdown::Write);
+        let _ = self.way.socket().shutdown(std::net::Shutdown::Write);
     }
 
     /// Reads once and discards the bytes. Returns their number; 0 if the peer has closed its side.
     pub fn discard(&mut self, scratch: &mut [u8]) -> io::Result<usize> {
-        if let Some(carried) = &mut self.carried {
+        if let Some(carried) = self.way.carried_mut() {
             return carried.read(scratch, self.authenticated);
         }
         loop {
             let read = match &mut self.tls {
-                None => own(&mut self.socket).read(scratch),
+                None => self.way.socket().read(scratch),
                 // Only a decrypted stream shows that the peer has closed its side.
                 Some(tls) => {
                     let (plaintext, records) = scratch.split_at_mut(scratch.len() / 2);
-                    let read = tls.read(own(&mut self.socket), plaintext, records);
+                    let read = tls.read(self.way.socket(), plaintext, records);
                     read.map(|read| read.plaintext.max(read.received))
                 }
             };
@@ -581,7 +640,7 @@ impl Connection {
 
     /// Must be called before a connection without lingering is dropped.
     pub fn finish_close(&mut self, scratch: &mut [u8]) {
-        if self.carried.is_some() {
+        if !matches!(self.way, ConnectionWay::Direct(_)) {
             // The worker does the rest.
             return self.close_framed();
         }
@@ -594,8 +653,4 @@ impl Connection {
             }
         }
     }
-}
-
-fn own(socket: &mut Option<TcpStream>) -> &mut TcpStream {
-    socket.as_mut().expect("it is not carried")
 }

@@ -2,11 +2,10 @@
 
 mod carrying;
 mod dials;
+mod entries;
 mod held;
 mod interfaces;
-mod registered;
 pub(crate) mod send;
-mod served;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +30,7 @@ use crate::net::advertising::AdvertisingRules;
 use crate::net::connection::Connection;
 use crate::net::dialling::rules::DialRules;
 use crate::net::grpc_clients::{GrpcOrigin, TlsStream};
-use crate::net::registered::RegisteredWorkers;
+use crate::net::served::core::Hosts;
 use crate::net::spare_buffers::SpareBuffers;
 use crate::net::transport::ClientTransport;
 use crate::net::trunk::members::MemberTrunks;
@@ -56,7 +55,7 @@ fn session_number(slot: ConnectionSlot, generation: u32) -> u64 {
     u64::from(generation) << SLOT_BITS | u64::from(slot.0)
 }
 
-/// Not for the session of a registered worker.
+/// Not for a session that outlasts a lead.
 fn slot_of(session: SessionId) -> ConnectionSlot {
     ConnectionSlot((session.number() & ((1 << SLOT_BITS) - 1)) as u32)
 }
@@ -71,17 +70,18 @@ pub struct ConnectionTable {
     lease_end: Option<Duration>,
     pub(crate) workers: Workers,
     pub(crate) trunks: MemberTrunks,
-    pub(crate) registered: RegisteredWorkers,
-    /// The entries of their clients.
-    served_slots: IdMap<SessionId, ConnectionSlot>,
+    pub(crate) hosts: Hosts,
+    /// The entries whose sessions outlast a lead, and so name no slot.
+    reattaching_slots: IdMap<SessionId, ConnectionSlot>,
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
     /// Those of [`LocalClient`](crate::mailbox::local_client::LocalClient)s, which have two descriptors.
     local_count: usize,
     grpc_count: usize,
-    /// Those whose socket is at another member.
+    /// Those whose socket is at another member, or can outlast the lead.
     remote_count: usize,
+    served_count: usize,
     /// Connections to an internal endpoint. They are in no other count.
     internal_count: usize,
     /// Connections since the start.
@@ -96,10 +96,8 @@ pub struct ConnectionTable {
     resumed: Vec<SessionId>,
     /// Their front ends have asked that another protocol serves them.
     passed_on: Vec<(SessionId, Protocol)>,
-    /// A worker can serve them, if their front ends give them up.
-    pub(crate) movable: Vec<SessionId>,
-    /// A registered worker can serve them, each since this time.
-    pub(crate) exportable: Vec<(SessionId, Instant)>,
+    /// They have offered to move, each at this time.
+    pub(crate) moving: Vec<(SessionId, Instant)>,
     /// Are being closed.
     closing: Vec<SessionId>,
     held: HeldConnections,
@@ -347,14 +345,14 @@ impl ConnectionTable {
         }
         self.count -= 1;
         if connection.session.worker().is_some() {
-            self.served_slots.remove(&connection.session);
+            self.reattaching_slots.remove(&connection.session);
         }
         self.local_count -= usize::from(connection.local_user.is_some());
         self.grpc_count -= usize::from(connection.grpc.is_some());
         self.remote_count -= usize::from(connection.is_remote());
-        let transferred = connection.transferred_bytes();
-        self.closed_bytes.received += transferred.received;
-        self.closed_bytes.sent += transferred.sent;
+        self.served_count -= usize::from(connection.is_served());
+        self.closed_bytes.received += connection.received_bytes;
+        self.closed_bytes.sent += connection.sent_bytes;
         if is_counted {
             self.leave_limits(connection.namespace, connection.user.as_ref());
         }
@@ -383,7 +381,7 @@ impl ConnectionTable {
         self.dirty.clear();
         self.portions.clear();
         self.resumed.clear();
-        self.exportable.clear();
+        self.moving.clear();
         self.closing.clear();
         connections
     }
@@ -398,7 +396,7 @@ impl ConnectionTable {
         let found = self.slots.get(slot.0 as usize);
         match found.and_then(|it| it.connection.as_ref()) {
             Some(connection) if connection.session == session => Some(slot),
-            Some(_) | None => self.find_served(session),
+            Some(_) | None => self.find_reattaching(session),
         }
     }
 

@@ -11,7 +11,7 @@ pub(crate) mod linger;
 pub(crate) mod listeners;
 pub(crate) mod port_offer;
 pub(crate) mod proxy;
-pub(crate) mod registered;
+pub(crate) mod served;
 pub(crate) mod spare_buffers;
 pub(crate) mod splices;
 pub mod tls;

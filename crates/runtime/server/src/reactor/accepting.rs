@@ -124,7 +124,8 @@ impl Reactor {
     /// Of all clients and peers.
     pub(super) fn used_descriptors(&self) -> usize {
         let relayed = (self.cluster.as_ref()).map_or(0, |it| it.relays.counters.descriptors());
-        let others = self.lingering.len() + self.waiting_count() + relayed;
+        let [at_hosts, _] = self.event_loop.connections.workers.lingering();
+        let others = self.lingering.len() + at_hosts + self.waiting_count() + relayed;
         self.event_loop.connections.descriptors() + others
     }
 

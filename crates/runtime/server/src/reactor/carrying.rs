@@ -6,12 +6,12 @@ use links::LinkErrorKind;
 use super::Reactor;
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
-use crate::net::registered::WorkerHome;
+use crate::net::served::core::HostHome;
 use crate::net::trunk::end::TrunkEnd;
 use crate::net::trunk::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame};
 use crate::net::trunk::link::TrunkLoss;
 use crate::net::trunk::members::MemberTrunk;
-use crate::net::workers::WorkerReport;
+use crate::net::workers::{WorkerPanic, WorkerReport};
 
 /// For how many T a member's trunk may be silent.
 const SILENT_TIMEOUTS: u32 = 2;
@@ -43,8 +43,8 @@ impl Reactor {
     fn take_report(&mut self, worker: usize, end: &TrunkEnd, report: WorkerReport) {
         match report {
             WorkerReport::Frame(attempt, part) if part.is_part() => {
-                let registered = &mut self.event_loop.connections.registered;
-                let taken = registered.receive(end, || WorkerHome::Own(worker), attempt, part);
+                let hosts = &mut self.event_loop.connections.hosts;
+                let taken = hosts.receive(end, || HostHome::Own(worker), attempt, part);
                 taken.expect("the own workers keep the rules");
             }
             WorkerReport::Frame(id, frame) => {
@@ -55,7 +55,9 @@ impl Reactor {
                 taken.expect("the own workers keep the rules");
             }
             WorkerReport::Spare(buffer) => self.event_loop.connections.spare.keep(Some(buffer)),
-            WorkerReport::Progress(progress) => self.take_progress(end, progress),
+            WorkerReport::Host(host, reports) => {
+                (reports.into_iter()).for_each(|it| self.take_client_report(host, it));
+            }
             WorkerReport::Released(id, socket) => {
                 if let Some((mut connection, socket)) =
                     self.carried.releasing.remove(&id).zip(socket)
@@ -71,12 +73,10 @@ impl Reactor {
             }
             WorkerReport::Returned(connection) => self.hold_again(*connection),
             WorkerReport::Failed(panic) => {
-                self.end_sessions_of(worker, &panic);
-                self.event_loop.connections.registered.lose_way(end);
-                self.event_loop
-                    .connections
-                    .workers
-                    .forget_registering(worker);
+                self.note_worker_panic(&panic);
+                self.event_loop.connections.hosts.lose_way(end);
+                self.event_loop.connections.workers.forget_host(worker);
+                self.end_lost_hosts();
                 end.slots().into_iter().for_each(|slot| self.cut(slot));
                 for id in self.event_loop.connections.workers.offers_of(worker) {
                     let why = LinkErrorKind::Lost.because("its worker has failed");
@@ -86,8 +86,18 @@ impl Reactor {
         }
     }
 
+    fn note_worker_panic(&mut self, panic: &WorkerPanic) {
+        self.containment.closed_by_worker(panic);
+        match panic.call {
+            Some(call) => self.record_panic(call, &*panic.payload),
+            None => tracing::error!(
+                "alarm: a worker has panicked, and its clients are disconnected. This is a bug of Troika"
+            ),
+        }
+    }
+
     /// A frame for a connection that is closed by now is dropped.
-    pub(super) fn take_frame(
+    fn take_frame(
         &mut self,
         end: &TrunkEnd,
         id: CarriedId,
@@ -126,8 +136,8 @@ impl Reactor {
                 TrunkFrame::KeepAlive => end.send(0, frame),
                 TrunkFrame::Open(header) => offers.push((id, header.into_owned())),
                 part if part.is_part() => {
-                    let home = || WorkerHome::Member(from.clone());
-                    (self.event_loop.connections.registered).receive(end, home, id, part)?;
+                    let home = || HostHome::Member(from.clone());
+                    (self.event_loop.connections.hosts).receive(end, home, id, part)?;
                 }
                 frame => self.take_frame(end, id, frame)?,
             }
@@ -152,7 +162,7 @@ impl Reactor {
         if let TrunkLoss::Damaged(damage) = &loss {
             tracing::warn!("link with {}: {damage}", trunk.from.name);
         }
-        self.event_loop.connections.registered.lose_way(&trunk.end);
+        self.event_loop.connections.hosts.lose_way(&trunk.end);
         for slot in trunk.end.slots() {
             if matches!(loss, TrunkLoss::Silent) {
                 self.blame_silence(slot);

@@ -17,7 +17,6 @@ use crate::mailbox::{ControlHandle, NodeRole};
 use crate::net::connection::Connection;
 use crate::net::dialling::Dials;
 use crate::net::trunk::members::MemberTrunks;
-use crate::net::workers::exchange::FrontendTask;
 use crate::nodes::cluster_node::own_data;
 use crate::nodes::shared_settings::SharedValues;
 use crate::parts::{CreateFrontends, CreateTracker, FindWebSocket, FrontendSetup};
@@ -129,7 +128,7 @@ impl Reactor {
                 if let Some(prepared) = job.take_result() {
                     self.use_shared_settings()?;
                     self.use_routing_rules()?;
-                    self.begin_registered();
+                    self.begin_gathering();
                     self.serve_with_targets(prepared?);
                 }
             }
@@ -172,10 +171,10 @@ impl Reactor {
         self.event_loop.begin_lead(frontends);
         self.event_loop.commands = commands;
         // Clients of the last lead may be blocked, or consume traces.
-        if self.registering.is_some() {
+        if self.reattachment.is_some() {
             self.raise_alarms();
         }
-        for namespace in self.event_loop.connections.registered.traced() {
+        for namespace in self.event_loop.connections.hosts.traced() {
             self.event_loop
                 .for_each_frontend(|frontend, _| frontend.set_tracing(namespace, true));
         }
@@ -197,8 +196,6 @@ impl Reactor {
             };
             self.event_loop
                 .for_each_frontend(|frontend, _| frontend.set_tracing(id, is_on));
-            let task: FrontendTask = Arc::new(move |it, _| it.set_tracing(id, is_on));
-            self.event_loop.connections.workers.run_on_frontends(&task);
             self.event_loop.connections.set_tracing(id, is_on);
         }
     }
@@ -267,22 +264,21 @@ impl Reactor {
     /// The engine has ceased to lead. For clients that is a crash that loses nothing confirmed, unless they are
     /// [resumed](super::resuming).
     pub(super) fn cease_lead(&mut self) {
-        let registered = &mut self.event_loop.connections.registered;
-        match registered.serves() {
+        let hosts = &mut self.event_loop.connections.hosts;
+        match hosts.admits_hosts() {
             true => tracing::warn!(
                 "this server ceases to lead: clients that cannot go on are disconnected"
             ),
             false => tracing::warn!("this server ceases to lead: all clients are disconnected"),
         }
-        registered.end();
+        hosts.end();
         self.phase = LeadPhase::Absent;
         // The ports of a cluster's node stay open for the election.
         if self.cluster.is_none() {
             self.closures.is_without_lead = true;
             self.close_ports();
         }
-        let workers = &mut self.event_loop.connections.workers;
-        workers.numbers().for_each(|it| _ = workers.end_serving(it));
+        self.event_loop.connections.workers.end_queues();
         let mut replays = self.interrupt_own_clients();
         let (mut resumed, has_lost_lease) =
             (Vec::new(), self.event_loop.connections.has_lost_lease());

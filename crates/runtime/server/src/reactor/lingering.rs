@@ -29,8 +29,9 @@ impl Reactor {
         for (slot, connection) in self.lingering.work(Instant::now(), &mut self.scratch) {
             self.release(slot, connection);
         }
-        let output = &mut self.event_loop.connections.output;
-        output.set_lingering(self.lingering.unsent_bytes());
+        let connections = &mut self.event_loop.connections;
+        let [_, at_hosts] = connections.workers.lingering();
+        (connections.output).set_lingering(self.lingering.unsent_bytes() + at_hosts);
     }
 
     /// Lingering sockets count as connections, but are closed when a new connection needs their
@@ -69,7 +70,8 @@ impl Reactor {
         loop {
             self.linger();
             let now = Instant::now();
-            if self.lingering.len() == 0 || now >= limit {
+            let [at_hosts, unsent_at_hosts] = self.event_loop.connections.workers.lingering();
+            if self.lingering.len() + at_hosts == 0 || now >= limit {
                 break;
             }
             let wait = match self.lingering.has_ready() {
@@ -78,7 +80,7 @@ impl Reactor {
             };
             self.poll(Some(wait))?;
             let is_quiet = self.events.is_empty() && !self.lingering.has_ready();
-            if is_quiet && !self.lingering.has_unsent() {
+            if is_quiet && !self.lingering.has_unsent() && unsent_at_hosts == 0 {
                 break;
             }
             self.note_readiness();

@@ -40,17 +40,17 @@ impl Reactor {
         if !self.has_way_for_clients() {
             return old.finish_close(&mut self.scratch);
         }
-        let Some(session) =
-            self.add_connection(old.peer, Entrance::Inside, None, old.take_socket())
+        let (peer, transport, stream) = (old.peer, old.transport, old.take_stream());
+        let Some(session) = self.add_connection(peer, Entrance::Inside, None, old.into_socket())
         else {
             return;
         };
         let connections = &mut self.event_loop.connections;
-        let session = connections.set_transport(session, old.transport);
+        let session = connections.set_transport(session, transport);
         if let Some(slot) = connections.find(session)
             && let Some(connection) = connections.at(slot)
         {
-            connection.continue_stream_of(old);
+            connection.continue_stream(stream);
             connections.mark_dirty(slot);
         }
         self.hold(session);

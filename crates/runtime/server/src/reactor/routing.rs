@@ -141,7 +141,7 @@ impl Reactor {
     }
 
     fn may_go_on(&self, lead: RelayTarget) -> bool {
-        self.registering.is_some()
+        self.reattachment.is_some()
             && matches!(self.routing.route, ClientRoute::Held { .. })
             && (self.event_loop.engine.replica()).is_some_and(|it| it.term().0 == lead.term)
     }
@@ -200,7 +200,7 @@ impl Reactor {
         }
     }
 
-    /// A registered worker needs its trunk at once, because the lead waits for it.
+    /// A host that reattaches needs its trunk at once, because the lead waits for it.
     fn dial_for_workers(&mut self, target: RelayTarget) {
         self.routing
             .next_trunk_dial

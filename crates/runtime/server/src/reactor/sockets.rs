@@ -361,8 +361,8 @@ impl Reactor {
                 || now < ending.deadline && connection.expects_input(&self.lead.config.limits);
             let is_over = connection.unsent() == 0 && ending.peer_closed || ending.deadline <= now;
             match ending.closing {
-                // Its worker has the socket, and closes it.
-                _ if session.worker().is_some() => self.remove_connection(slot),
+                // Its host has the socket, and closes it.
+                _ if connection.is_served() => self.remove_connection(slot),
                 // A client may write a burst and close at once. Its frames still get their turns.
                 CloseMode::Now if ending.peer_closed && has_input => {
                     if !std::mem::replace(&mut connection.delivery_paused, true) {
@@ -409,13 +409,10 @@ impl Reactor {
                 let recorder = self.event_loop.engine.recorder();
                 recorder.describe_client(session, || connection.description());
             }
-            match session.worker() {
-                Some(_) => self.event_loop.closed_at_worker(session),
+            match connection.entry() {
+                Some(entry) => self.entry_closed(entry.host, session),
                 None => self.event_loop.closed(session),
             }
-        }
-        if let Some(worker) = connection.served_by {
-            self.close_served(worker.into(), connection);
         }
     }
 }

@@ -13,7 +13,6 @@ use crate::error::ServerError;
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::dialling::Dials;
-use crate::net::workers::exchange::ServingOrder;
 
 /// The stop waits this long for dead letters to reach their queues. The others stay in their old
 /// queue and are moved after the next start.
@@ -63,11 +62,10 @@ impl Reactor {
         }
         self.event_loop.engine.disable_slicing();
         self.event_loop.must_advance = true;
-        self.announce_stop();
+        self.event_loop.stopping();
         self.finish_commands()?;
         self.close_clients();
         self.close_ended(usize::MAX);
-        self.await_last_batches()?;
         self.await_internal_connections()?;
         self.linger_before_stop()?;
         self.update_now(None);
@@ -80,13 +78,12 @@ impl Reactor {
     fn leave_cluster(&mut self, limit: Duration) -> Result<(), ServerError> {
         if self.may_serve() {
             let end = Instant::now() + limit;
-            self.announce_stop();
-            self.event_loop.connections.registered.lose_own();
+            self.event_loop.stopping();
+            self.event_loop.connections.hosts.lose_own();
             self.event_loop.must_advance = true;
             self.turn()?;
             self.close_clients();
             self.close_ended(usize::MAX);
-            self.await_last_batches()?;
             self.turn_until_applied(end)?;
             if self.may_serve() {
                 self.event_loop.engine.settle_marks();
@@ -104,11 +101,6 @@ impl Reactor {
             self.turn()?;
         }
         Ok(())
-    }
-
-    fn announce_stop(&mut self) {
-        self.event_loop.stopping();
-        (self.event_loop.connections.workers).order_all(|| ServingOrder::Stopping);
     }
 
     fn turn_until_applied(&mut self, end: Instant) -> Result<(), ServerError> {
@@ -137,8 +129,7 @@ impl Reactor {
         let connections = &mut self.event_loop.connections;
         let slots: Vec<ConnectionSlot> = connections.slots().collect();
         for slot in slots {
-            let ends_here =
-                |it: &&mut Connection| !it.is_internal() && it.session.worker().is_none();
+            let ends_here = |it: &&mut Connection| !it.is_internal() && !it.is_served();
             if let Some(connection) = connections.at(slot).filter(ends_here) {
                 let session = connection.session;
                 connections.set_end_reason(session, "the server stops");

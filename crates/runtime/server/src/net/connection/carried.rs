@@ -3,23 +3,20 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use broker::id::SessionId;
 use config::LimitsConfig;
 use gateway::frontend::Peer;
 use gateway::output_budget::FREE_OUTPUT_BYTES;
 
-use super::{Connection, ConnectionStage, ExportStage, SocketFlush, SocketRead};
-use crate::net::connection_table::{ConnectionSlot, TransferredBytes};
+use super::{Connection, ConnectionWay, LeftSocket, SocketFlush, SocketRead};
+use crate::net::connection_table::ConnectionSlot;
 use crate::net::trunk::end::{TrunkBatch, TrunkEnd};
 use crate::net::trunk::frame::{
     CarriedId, DamagedTrunkFrame, PART_BYTES, TrunkFrame, UNEXPECTED, shown,
 };
 use crate::net::trunk::{BASE_CREDIT_BYTES, BORROWED_BYTES_MAX, OUTPUT_WINDOW_BYTES};
 use crate::net::workers::WorkerOrder;
-use crate::net::workers::exchange::{ClientProgress, ServedBytes};
 use crate::nodes::relay::header::ClientTls;
 
 /// Less credit is not worth a frame. The worker always has the other half.
@@ -30,7 +27,7 @@ const SMALL_OUTPUT_BYTES: usize = 4 << 10;
 const PIECE_BYTES_MIN: usize = 512;
 
 /// Dropping it closes the socket.
-pub(super) struct CarriedStream {
+pub(crate) struct CarriedStream {
     trunk: TrunkEnd,
     id: CarriedId,
     slot: ConnectionSlot,
@@ -38,7 +35,6 @@ pub(super) struct CarriedStream {
     is_local: bool,
     /// What a client of this node has negotiated.
     pub tls: Option<Box<ClientTls>>,
-    served_bytes: Option<Arc<ServedBytes>>,
     input: VecDeque<Vec<u8>>,
     /// What was read of the first piece.
     offset: usize,
@@ -85,7 +81,6 @@ impl CarriedStream {
             slot,
             is_local,
             tls: None,
-            served_bytes: None,
             input: VecDeque::new(),
             offset: 0,
             input_bytes: 0,
@@ -101,6 +96,16 @@ impl CarriedStream {
             has_asked: false,
             turn: LineTurn::Outside,
         })
+    }
+
+    /// Whether its member could continue its input at the byte that the front end has reached.
+    pub fn may_move(&self) -> bool {
+        !self.is_local && !self.has_lent && !self.is_broken
+    }
+
+    pub fn leave_to_member(mut self) -> LeftSocket {
+        self.is_exported = true;
+        LeftSocket::AtMember(self.id, self.uncredited_bytes)
     }
 
     pub fn has_room(&self) -> bool {
@@ -216,65 +221,31 @@ impl Connection {
         trunk: TrunkEnd,
         id: CarriedId,
     ) -> Connection {
-        Connection {
-            carried: Some(CarriedStream::new(trunk, id, slot)),
-            ..Connection::without_socket(session, peer)
-        }
-    }
-
-    /// The entry of a client that a registered worker serves.
-    pub(crate) fn of_worker(
-        (session, slot): (SessionId, ConnectionSlot),
-        peer: Peer,
-        entries: TrunkEnd,
-        tls: Option<ClientTls>,
-    ) -> Connection {
-        let mut carried = CarriedStream::new(entries, session.0, slot);
-        carried.tls = tls.map(Box::new);
-        Connection {
-            carried: Some(carried),
-            stage: ConnectionStage::Open {
-                may_begin_tls: false,
-            },
-            authenticated: true,
-            ..Connection::without_socket(session, peer)
-        }
-    }
-
-    /// Whether the node that has its socket could continue its input at the byte that the front end has reached.
-    pub(crate) fn may_be_exported(&self) -> bool {
-        let is_passable = match &self.carried {
-            Some(carried) => !carried.is_local && !carried.has_lent && !carried.is_broken,
-            None => self.is_ready_for_worker(),
-        };
-        is_passable && self.websocket.is_none() && self.pending_close.is_none()
+        let way = ConnectionWay::Carried(CarriedStream::new(trunk, id, slot));
+        Connection::with_way(session, peer, way)
     }
 
     /// `None` unless its socket is at another member.
     pub(crate) fn member_trunk(&self) -> Option<&TrunkEnd> {
-        Some(&self.carried.as_ref().filter(|it| !it.is_local)?.trunk)
-    }
-
-    /// Leaves the socket to the member that has it. Returns its number there, and the bytes that were read since the
-    /// last credit.
-    pub(crate) fn leave_to_member(&mut self) -> Option<(CarriedId, usize)> {
-        let carried = self.carried.as_mut()?;
-        carried.is_exported = true;
-        Some((carried.id, carried.uncredited_bytes))
+        Some(&self.way.carried().filter(|it| !it.is_local)?.trunk)
     }
 
     pub fn is_carried(&self) -> bool {
-        self.carried.is_some()
+        self.way.carried().is_some()
     }
 
-    /// Whether it has no file descriptor in this process.
+    /// Whether it counts for no file descriptor of this process.
     pub(crate) fn is_remote(&self) -> bool {
-        self.carried.as_ref().is_some_and(|it| !it.is_local)
+        match &self.way {
+            ConnectionWay::Direct(_) => false,
+            ConnectionWay::Carried(carried) => !carried.is_local,
+            ConnectionWay::Served(entry) => !entry.has_descriptor,
+        }
     }
 
     /// Whether the worker has input, or may still find some, that would be read.
     pub(crate) fn expects_input(&self, limits: &LimitsConfig) -> bool {
-        let carried = self.carried.as_ref();
+        let carried = self.way.carried();
         carried.is_some_and(|it| it.input_bytes > 0 || !it.is_ended) && self.may_read(limits)
     }
 
@@ -289,7 +260,7 @@ impl Connection {
 
     /// Whether the node that relays it has failed, and the client has not left.
     pub(crate) fn is_cut(&self) -> bool {
-        match &self.carried {
+        match self.way.carried() {
             Some(carried) => carried.is_cut,
             None => self.relayed.is_some() && self.tls.as_ref().is_some_and(|link| link.is_cut),
         }
@@ -300,7 +271,7 @@ impl Connection {
     /// - clients of a member that has no trunk;
     /// - dialled connections, whose bridges send by what the socket has taken.
     pub(crate) fn is_ready_for_worker(&self) -> bool {
-        self.socket.is_some()
+        matches!(self.way, ConnectionWay::Direct(_))
             && self.stage.is_open()
             && self.authenticated
             && self.pending_close.is_none()
@@ -320,73 +291,19 @@ impl Connection {
     ) -> Connection {
         let mut carried = CarriedStream::new(trunk, id, slot);
         carried.tls = self.client_tls().map(Box::new);
-        self.carried = Some(carried);
-        let mut socket = Connection::new(self.session, self.peer, self.take_socket());
+        let ConnectionWay::Direct(socket) =
+            std::mem::replace(&mut self.way, ConnectionWay::Carried(carried))
+        else {
+            unreachable!("it is ready for a worker");
+        };
+        let mut socket = Connection::new(self.session, self.peer, socket);
         socket.tls = self.tls.take();
         socket
     }
 
-    /// The same for a worker that serves it, which also gets the unread bytes.
-    pub(crate) fn part_with_bytes(
-        &mut self,
-        slot: ConnectionSlot,
-        (trunk, id): (TrunkEnd, CarriedId),
-        worker: usize,
-    ) -> (Connection, Arc<ServedBytes>) {
-        let mut socket = self.part_with_socket(slot, trunk, id);
-        (socket.unread, socket.read_paused) = (self.take_unread(), self.read_paused);
-        // TLS may have bytes without an event.
-        (socket.authenticated, socket.readable) = (true, true);
-        (self.readable, self.backpressured) = (false, false);
-        self.served_by = Some(u8::try_from(worker).expect("there are fewer workers"));
-        let carried = self.carried.as_mut().expect("it has just got a trunk");
-        (
-            socket,
-            Arc::clone(carried.served_bytes.insert(Arc::default())),
-        )
-    }
-
-    /// With what a worker has counted for it.
-    pub fn transferred_bytes(&self) -> TransferredBytes {
-        let served = (self.carried.as_ref()).and_then(|it| it.served_bytes.as_deref());
-        TransferredBytes {
-            received: self.received_bytes + served.map_or(0, |it| it.received.load(Relaxed)),
-            sent: self.sent_bytes + served.map_or(0, |it| it.sent.load(Relaxed)),
-        }
-    }
-
-    /// A worker does not report little output by itself, even if it is written.
-    pub(crate) fn ask_for_progress(&mut self) {
-        let is_served = self.is_served();
-        if let Some(carried) = self.carried.as_mut().filter(|_| is_served)
-            && carried.handed_bytes <= FREE_OUTPUT_BYTES
-        {
-            carried.ask();
-        }
-    }
-
-    /// Counts the output that the worker will make of an event. Returns all that is unsent.
-    pub(crate) fn expect_output(&mut self, bytes: usize) -> usize {
-        self.carried.as_mut().map_or(0, |carried| {
-            carried.handed_bytes += bytes;
-            carried.handed_bytes
-        })
-    }
-
-    /// Returns the larger of its unsent bytes before and after.
-    pub(crate) fn note_progress(&mut self, progress: ClientProgress) -> usize {
-        self.carried.as_mut().map_or(0, |carried| {
-            let before = carried.handed_bytes;
-            let left = before.saturating_sub(progress.replaced_bytes);
-            carried.handed_bytes = left.saturating_add(progress.unsent_bytes);
-            carried.has_asked = false;
-            before.max(carried.handed_bytes)
-        })
-    }
-
     /// Asks a worker of this process for the socket. Returns the number under which it will come.
     pub(crate) fn ask_for_socket(&mut self) -> Option<CarriedId> {
-        let carried = self.carried.as_ref().filter(|it| it.is_local)?;
+        let carried = self.way.carried().filter(|it| it.is_local)?;
         let mut state = carried.trunk.state();
         state.slots.remove(&carried.id);
         state.order(WorkerOrder::Release(carried.id));
@@ -395,22 +312,22 @@ impl Connection {
 
     /// Takes the socket back, with what was on its way in either direction.
     pub(crate) fn regain_socket(&mut self, mut socket: Connection) {
-        if let Some(mut carried) = self.carried.take() {
+        socket.end_splices(0);
+        if let ConnectionWay::Carried(mut carried) = std::mem::replace(&mut self.way, socket.way) {
             for piece in std::mem::take(&mut carried.input) {
                 let start = std::mem::take(&mut carried.offset);
                 self.unread.extend_from_slice(&piece[start..]);
             }
         }
-        socket.end_splices(0);
         self.end_splices(0);
         socket.out.extend_from_slice(&self.out[self.sent..]);
         (self.out, self.sent) = (socket.out, socket.sent);
-        (self.socket, self.tls) = (socket.socket, socket.tls);
+        self.tls = socket.tls;
     }
 
     /// Returns whether a flush must follow.
     pub(crate) fn receive(&mut self, frame: TrunkFrame<'_>) -> Result<bool, DamagedTrunkFrame> {
-        let Some(carried) = self.carried.as_deref_mut() else {
+        let Some(carried) = self.way.carried_mut() else {
             return Ok(false);
         };
         let mut must_flush = false;
@@ -452,9 +369,8 @@ impl Connection {
 
     /// Like [`Connection::read`], into the `room` behind the first `front` bytes.
     pub(super) fn read_carried(&mut self, room: &mut [u8], front: usize) -> SocketRead {
-        let is_staying = self.export == ExportStage::None;
-        let may_borrow = self.authenticated && is_staying || self.expects_large_frame();
-        let Some(carried) = self.carried.as_deref_mut() else {
+        let may_borrow = self.authenticated && !self.awaits_move() || self.expects_large_frame();
+        let Some(carried) = self.way.carried_mut() else {
             return SocketRead::WouldBlock;
         };
         if carried.input_bytes == 0
@@ -480,9 +396,9 @@ impl Connection {
 
     /// Gives the worker the bytes of `out`, as far as the window allows.
     pub(super) fn flush_carried(&mut self) -> SocketFlush {
-        let is_served = self.is_served();
-        let Some(carried) = self.carried.as_deref_mut() else {
-            return SocketFlush::Broken;
+        // An entry has no bytes of its own.
+        let Some(carried) = self.way.carried_mut() else {
+            return SocketFlush::All;
         };
         if carried.is_broken {
             return SocketFlush::Broken;
@@ -500,7 +416,7 @@ impl Connection {
         }
         self.sent_bytes += (carried.handed_bytes - before) as u64;
         // Otherwise nothing waits for the report, which can come with the next batch.
-        if carried.handed_bytes > OUTPUT_WINDOW_BYTES / 4 && !is_served
+        if carried.handed_bytes > OUTPUT_WINDOW_BYTES / 4
             || !self.authenticated
             || carried.turn == LineTurn::Exempt
         {
@@ -517,11 +433,9 @@ impl Connection {
 
     /// Asks the worker to report its next write at once, if deliveries, reads or the close wait for it.
     pub(crate) fn await_written(&mut self, limits: &LimitsConfig) {
-        // A worker reports the progress of a served connection unasked.
         if self.is_carried()
-            && !self.is_served()
             && (self.pending_close.is_some() || self.unsent() > self.backpressure_bytes(limits))
-            && let Some(carried) = &mut self.carried
+            && let Some(carried) = self.way.carried_mut()
         {
             carried.ask();
         }
@@ -530,7 +444,7 @@ impl Connection {
     /// The next flush tries a write, even if the socket was full.
     pub(crate) fn presume_writable(&mut self) {
         self.became_writable();
-        if let Some(carried) = &mut self.carried {
+        if let Some(carried) = self.way.carried_mut() {
             carried.has_asked = false;
             carried.ask();
         }
@@ -538,7 +452,7 @@ impl Connection {
 
     /// The next flush adds a part to its link.
     pub(crate) fn call_from_line(&mut self) {
-        if let Some(carried) = &mut self.carried
+        if let Some(carried) = self.way.carried_mut()
             && carried.turn == LineTurn::Waiting
         {
             carried.turn = LineTurn::Called;
@@ -547,20 +461,20 @@ impl Connection {
 
     /// No line calls a connection that has left the table.
     pub(crate) fn leave_line(&mut self) {
-        if let Some(carried) = &mut self.carried {
+        if let Some(carried) = self.way.carried_mut() {
             carried.turn = LineTurn::Exempt;
         }
     }
 
     /// The worker must not write what it still has.
     pub(crate) fn abort(&mut self) {
-        if let Some(carried) = &mut self.carried {
+        if let Some(carried) = self.way.carried_mut() {
             carried.is_aborted = true;
         }
     }
 
     /// The memory of the input that the worker has read, and that the front end has not seen.
     pub(crate) fn read_ahead_bytes(&self) -> usize {
-        (self.carried.as_ref()).map_or(0, |it| it.input_bytes + it.offset)
+        (self.way.carried()).map_or(0, |it| it.input_bytes + it.offset)
     }
 }

@@ -124,7 +124,7 @@ impl Connection {
     fn takes_portion(&self) -> bool {
         self.queued_output.is_some()
             && self.buffered_output() == 0
-            && self.carried.as_ref().is_none_or(|it| it.has_room())
+            && self.way.carried().is_none_or(|it| it.has_room())
     }
 
     /// Calls `flush` with the next portion in the send buffer, if that has room.

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use broker::shared_bytes::SharedBytes;
 
-use super::{Connection, SocketFlush, own};
+use super::{Connection, ConnectionWay, SocketFlush};
 use crate::net::splices::Splices;
 
 /// A larger send buffer shrinks when most of it is sent.
@@ -31,7 +31,7 @@ impl Connection {
 
     /// TLS and WebSocket copy the bytes in any case, and a full socket cannot take them.
     fn takes_splices(&self) -> bool {
-        let is_open = match &self.carried {
+        let is_open = match self.way.carried() {
             Some(carried) => carried.takes_splices(),
             None => self.tls.is_none() && self.writable,
         };
@@ -86,7 +86,11 @@ impl Connection {
     }
 
     pub(super) fn handed_output(&self) -> usize {
-        self.carried.as_ref().map_or(0, |it| it.handed_bytes)
+        match &self.way {
+            ConnectionWay::Direct(_) => 0,
+            ConnectionWay::Carried(carried) => carried.handed_bytes,
+            ConnectionWay::Served(entry) => entry.unsent_bytes,
+        }
     }
 
     /// Its own unsent bytes before the queued ones.
@@ -113,8 +117,8 @@ impl Connection {
     pub fn write_through(&mut self, bytes: &[u8]) {
         debug_assert_eq!(self.unsent(), 0);
         let written = match &mut self.tls {
-            None => own(&mut self.socket).write(bytes),
-            Some(tls) => tls.write(own(&mut self.socket), bytes),
+            None => self.way.socket().write(bytes),
+            Some(tls) => tls.write(self.way.socket(), bytes),
         };
         self.out.extend_from_slice(&bytes[written.unwrap_or(0)..]);
     }
@@ -128,11 +132,11 @@ impl Connection {
     }
 
     pub(super) fn flush_stream(&mut self) -> SocketFlush {
-        if self.carried.is_some() {
+        if !matches!(self.way, ConnectionWay::Direct(_)) {
             return self.flush_carried();
         }
         if let Some(splices) = &self.splices {
-            let written = splices.write(&self.out, own(&mut self.socket));
+            let written = splices.write(&self.out, self.way.socket());
             self.sent_bytes += written as u64;
             self.end_splices(written);
         }
@@ -143,8 +147,8 @@ impl Connection {
             }
             let unsent = &self.out[self.sent..];
             let written = match &mut self.tls {
-                None => own(&mut self.socket).write(unsent),
-                Some(tls) => tls.write(own(&mut self.socket), unsent),
+                None => self.way.socket().write(unsent),
+                Some(tls) => tls.write(self.way.socket(), unsent),
             };
             match written {
                 Ok(0) if self.buffered_output() > 0 => return SocketFlush::Broken,

@@ -61,7 +61,7 @@ impl ConnectionTable {
     }
 
     fn post(&mut self, only_large: bool) {
-        if self.registered.is_begun() && !self.has_lost_lease() && self.registered.send() {
+        if self.hosts.is_begun() && self.hosts.send(only_large, !self.has_lost_lease()) {
             self.workers.post_news();
         }
         self.workers.post(only_large);

@@ -19,10 +19,10 @@ use gateway::frontend::{
 use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
 use gateway::served::CoreView;
+use reattach::clients::ClientOrder;
 
 use super::{ConnectionTable, slot_of};
-use crate::net::connection::{Connection, ExportStage, PendingClose};
-use crate::net::workers::exchange::ServingOrder;
+use crate::net::connection::{Connection, PendingClose};
 
 /// The longest grace period that a front end can set.
 const GRACE_MAX: Duration = Duration::from_secs(3600);
@@ -88,18 +88,12 @@ impl Connections for ConnectionTable {
         self.continue_reading(session);
     }
 
-    fn expect_move(&mut self, session: SessionId) {
-        let is_exported = self.registered.serves();
-        if let Some(connection) = self.of(session) {
-            connection.expects_move = true;
-            if is_exported {
-                connection.export = ExportStage::Expected;
-            }
-        }
+    fn offer_move(&mut self, session: SessionId) -> bool {
+        self.begin_move(session)
     }
 
     fn exported_count(&self) -> usize {
-        self.served_slots.len()
+        self.served_count
     }
 
     fn set_authenticated(&mut self, session: SessionId) {
@@ -314,14 +308,15 @@ impl ConnectionBuffers for ConnectionTable {
     }
 
     fn measure_unsent(&mut self, session: SessionId) -> Option<usize> {
+        self.ask_for_progress(session, false);
         let connection = self.of(session)?;
         connection.release_sent();
-        connection.ask_for_progress();
         Some(connection.counted_output())
     }
 
     fn offer_output(&mut self, session: SessionId) {
         if let Some(slot) = self.find(session) {
+            self.ask_for_progress(session, true);
             self.presume_writable(slot);
         }
     }
@@ -344,32 +339,19 @@ impl ConnectionBuffers for ConnectionTable {
 
     #[inline]
     fn has_serving_workers(&self) -> bool {
-        self.workers.serves_any() || self.registered.is_begun()
+        self.hosts.is_begun()
     }
 
     fn pass_to_workers(&mut self, view: CoreView<'_>, all: &mut Vec<Event>, stored: &dyn Records) {
-        if let Some(node) = view.node.filter(|_| self.registered.is_begun()) {
-            self.workers.share_lead(node, view.alarms, all);
-            for (session, bytes) in self.registered.pass(view, node, all, stored) {
-                self.expect_served_output(session, bytes);
-            }
-        }
-        if self.workers.serves_any() {
-            self.workers.share_state(view, all);
-            self.pass_events(all, stored);
-        }
+        self.pass_to_hosts(view, all, stored);
     }
 
     fn disconnect_served(&mut self, session: SessionId, reason: &str) -> bool {
-        if session.worker().is_some() {
-            self.registered.disconnect(session, reason);
-            return true;
+        let host = self.get(session).and_then(|it| Some(it.entry()?.host));
+        if let Some(host) = host {
+            (self.hosts).order(host, ClientOrder::Disconnect(session, reason.into()));
         }
-        let Some(worker) = self.worker_of(session) else {
-            return false;
-        };
-        (self.workers).order_serving(worker, ServingOrder::Disconnect(session, reason.into()));
-        true
+        host.is_some() || session.worker().is_some()
     }
 
     fn take_resumed(&mut self) -> Vec<SessionId> {
@@ -377,7 +359,9 @@ impl ConnectionBuffers for ConnectionTable {
     }
 
     fn take_unread(&mut self, session: SessionId) -> PaddedBytes {
-        let connection = self.of(session).filter(|it| it.stage.is_open());
+        let connection = self
+            .of(session)
+            .filter(|it| it.stage.is_open() && !it.is_moving);
         connection.map_or_else(PaddedBytes::default, Connection::take_unread)
     }
 

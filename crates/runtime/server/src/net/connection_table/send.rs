@@ -9,7 +9,7 @@ use gateway::frontend::{CloseMode, Connections};
 use gateway::output_budget::FREE_OUTPUT_BYTES;
 
 use super::{ConnectionSlot, ConnectionTable};
-use crate::net::connection::{ExportStage, SocketFlush};
+use crate::net::connection::SocketFlush;
 
 /// This much is worth a system call. A buffer that grows further would be copied.
 const EARLY_BYTES: usize = 128 << 10;
@@ -21,9 +21,7 @@ const LAST_INPUT_WAIT: Duration = Duration::from_secs(2);
 impl ConnectionTable {
     /// Whether the next flush must not wait for a socket, because it continues with a large body.
     pub fn has_portions(&self) -> bool {
-        !self.portions.is_empty()
-            || self.trunks.has_line()
-            || self.registered.has_output(&self.trunks)
+        !self.portions.is_empty() || self.trunks.has_line() || self.hosts.has_output(&self.trunks)
     }
 
     /// Whether a connection has got bytes to send since the last flush.
@@ -103,22 +101,12 @@ impl ConnectionTable {
         let session = connection.session;
         let flushed = connection.flush();
         connection.await_written(&self.limits);
-        if connection.export != ExportStage::None {
-            let is_due = flushed == SocketFlush::All && connection.user.is_some();
-            if is_due && connection.export == ExportStage::Expected {
-                connection.export = ExportStage::Queued;
-                self.exportable.push((session, Instant::now()));
-            }
-        } else if self.workers.has_threads()
+        if self.workers.has_threads()
             && flushed == SocketFlush::All
             && connection.is_ready_for_worker()
+            && !connection.awaits_move()
         {
-            match connection.expects_move {
-                true => self
-                    .movable
-                    .extend(connection.user.as_ref().map(|_| session)),
-                false => self.workers.carry(slot, connection),
-            }
+            self.workers.carry(slot, connection);
         }
         let unsent = connection.unsent();
         if flushed == SocketFlush::Broken {

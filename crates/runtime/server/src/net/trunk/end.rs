@@ -28,8 +28,8 @@ pub(crate) struct TrunkState {
     /// The connections that wait to add their next part. Some are closed by now.
     pub line: VecDeque<ConnectionSlot>,
     pub input: PartsInput,
-    /// The last attempt of its worker to [register](crate::net::registered).
-    pub registered: Option<(Attempt, TrunkId)>,
+    /// The last attempt of its [host](crate::net::served) to reattach.
+    pub attempt: Option<(Attempt, TrunkId)>,
 }
 
 pub(crate) enum TrunkBatch {
@@ -37,8 +37,6 @@ pub(crate) enum TrunkBatch {
     Orders(Vec<WorkerOrder>),
     /// For a link.
     Bytes(Vec<u8>),
-    /// Of the entries of a registered worker, whose sessions are their numbers.
-    Entries(Vec<(CarriedId, TrunkFrame<'static>)>),
 }
 
 impl TrunkEnd {
@@ -49,7 +47,7 @@ impl TrunkEnd {
             weight: 0,
             line: VecDeque::new(),
             input: PartsInput::default(),
-            registered: None,
+            attempt: None,
         })))
     }
 
@@ -84,7 +82,6 @@ impl TrunkState {
         match &mut self.batch {
             TrunkBatch::Orders(orders) => orders.push(WorkerOrder::Frame(id, frame.into_owned())),
             TrunkBatch::Bytes(out) => frame.encode(id, out),
-            TrunkBatch::Entries(frames) => frames.push((id, frame.into_owned())),
         }
     }
 
@@ -92,9 +89,7 @@ impl TrunkState {
     pub fn order(&mut self, order: WorkerOrder) {
         match &mut self.batch {
             TrunkBatch::Orders(orders) => orders.push(order),
-            TrunkBatch::Bytes(_) | TrunkBatch::Entries(_) => {
-                unreachable!("an order cannot leave the process")
-            }
+            TrunkBatch::Bytes(_) => unreachable!("an order cannot leave the process"),
         }
     }
 

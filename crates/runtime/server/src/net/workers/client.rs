@@ -10,7 +10,7 @@ use mio::event::Event;
 
 use super::ResumeTracking;
 use super::memory::POOL_BYTES_MAX;
-use crate::net::connection::{Connection, SocketFlush, SocketRead};
+use crate::net::connection::{Connection, PeerNews, SocketFlush, SocketRead};
 use crate::net::splices::Splices;
 use crate::net::trunk::frame::{DamagedTrunkFrame, PART_BYTES, TrunkFrame, UNEXPECTED};
 use crate::net::trunk::{BASE_CREDIT_BYTES, BORROWED_BYTES_MAX};
@@ -129,12 +129,11 @@ impl CarriedClient {
 
     pub fn note_readiness(&mut self, event: &Event, sink: &mut impl FrameSink) {
         self.has_error |= event.is_error();
-        note_readiness(&mut self.connection, event, sink);
-    }
-
-    /// The reactor counts so much of the output that the connection has come with, and may wait for it.
-    pub fn expect_written(&mut self, bytes: usize) {
-        (self.unreported_bytes, self.is_awaited) = (bytes, bytes > 0);
+        match self.connection.note_readiness(event) {
+            PeerNews::HungUp => sink.send(TrunkFrame::HungUp),
+            PeerNews::Closed => sink.send(TrunkFrame::PeerClosed),
+            PeerNews::None => {}
+        }
     }
 
     /// [`CarriedClient::write`] and [`CarriedClient::read`] must follow.
@@ -402,26 +401,6 @@ impl CarriedClient {
             self.connection.flush();
         }
         self.connection.finish_close(scratch);
-    }
-}
-
-/// A broken socket is readable and writable, so that the next read or write finds the error.
-pub(super) fn note_readiness(
-    connection: &mut Connection,
-    event: &Event,
-    sink: &mut impl FrameSink,
-) {
-    let is_hung_up = event.is_error() || event.is_write_closed();
-    let is_closed = event.is_read_closed() || is_hung_up;
-    if is_hung_up {
-        sink.send(TrunkFrame::HungUp);
-    } else if is_closed && !connection.peer_closed {
-        sink.send(TrunkFrame::PeerClosed);
-    }
-    connection.peer_closed |= is_closed;
-    connection.readable |= event.is_readable() || is_closed;
-    if event.is_writable() || is_hung_up {
-        connection.became_writable();
     }
 }
 

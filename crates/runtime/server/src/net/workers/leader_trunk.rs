@@ -28,7 +28,7 @@ pub(super) struct LeaderTrunk {
 }
 
 #[derive(Default)]
-pub(super) struct LeaderBatch {
+pub(crate) struct LeaderBatch {
     out: Vec<u8>,
     /// The leader must act on one of its frames.
     pub is_urgent: bool,

@@ -1,4 +1,4 @@
-//! What the reactor tells its workers about the memory.
+//! What the reactor and its workers tell each other about the memory.
 //!
 //! Input that waits for the reactor has no charge, so all of it must fit in a small part of the limit. Of the output,
 //! only unsent bytes are counted, so a worker must free the sent ones while memory is short, as the reactor does.
@@ -39,6 +39,25 @@ impl WorkerMemory {
 
     pub fn is_rationing(&self) -> bool {
         self.is_rationing.load(Relaxed)
+    }
+}
+
+/// The number of a host's sockets that have no session, and their unsent bytes.
+#[derive(Default)]
+pub(super) struct LingeringShare([AtomicUsize; 2]);
+
+impl LingeringShare {
+    pub fn get(&self, at: usize) -> usize {
+        self.0[at].load(Relaxed)
+    }
+
+    /// Returns whether the reactor has room for more output.
+    pub fn set(&self, now: [usize; 2]) -> bool {
+        let before = [self.get(0), self.get(1)];
+        if before != now {
+            (self.0.iter().zip(now)).for_each(|(it, value)| it.store(value, Relaxed));
+        }
+        now[1] < before[1]
     }
 }
 

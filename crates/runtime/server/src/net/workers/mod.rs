@@ -1,15 +1,11 @@
 //! Workers have the sockets and the TLS of clients. They *carry* their bytes through a [trunk](crate::net::trunk), or
-//! [*serve*](gateway::served) them with a front end of their own. The reactor still decides when deliveries pause, and
-//! when a connection ends.
+//! [*serve*](crate::net::served) them with a front end of their own. The reactor still decides when deliveries pause,
+//! and when a carried connection ends.
 //!
 //! ```text
-//! client ⇄ worker: front end ⇄ commands ⇄ the reactor of this node       it leads, or is alone
-//! client ⇄ worker            ⇄ bytes    ⇄ the same
-//!                            ⇄ link     ⇄ the reactor of the leader      it follows
+//! client ⇄ worker ⇄ bytes or commands ⇄ queue ⇄ the reactor of this node       it leads, or is alone
+//!                                     ⇄ link  ⇄ the reactor of the leader      it follows
 //! ```
-//!
-//! In a cluster, each worker also [registers](crate::net::registered) with the leader, and serves AMQP clients in
-//! either role.
 //!
 //! `io_threads` is their number. With 0, a member runs one between its own steps.
 //!
@@ -28,16 +24,11 @@
 
 mod client;
 mod client_link;
-pub(crate) mod exchange;
+mod hosts;
 mod inbox;
 mod leader_trunk;
 mod memory;
-mod registered;
-mod registering;
 mod relaying;
-mod served_clients;
-mod served_loop;
-mod serving;
 mod tracking;
 mod worker;
 
@@ -53,32 +44,49 @@ use std::time::{Duration, Instant};
 
 use broker::id::{Millis, ReactorId};
 use broker::map::IdMap;
+use engine::clock::since_boot;
 use gateway::frontend_call::FrontendCall;
+use gateway::served::WorkerReach;
 use links::RelayLink;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Registry, Waker};
+use reattach::TrunkId;
+use reattach::clients::ClientReport;
 
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
+use crate::net::served::host::HostOrder;
 use crate::net::splices::Splices;
 use crate::net::trunk::end::{TrunkBatch, TrunkEnd};
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
 use crate::reactor::INLINE_WORKER;
-use exchange::{ClientProgress, ServingOrder};
 use inbox::Inbox;
-use registered::RegisteredOrder;
-pub(crate) use registered::RegisteredStart;
+pub(crate) use leader_trunk::LeaderBatch;
+use memory::LingeringShare;
 pub(crate) use relaying::{LeaderWay, RelayedClient};
 pub(crate) use tracking::ResumeTracking;
+pub(crate) use worker::OwnBatch;
 use worker::Worker;
 
 /// The poll of a worker, its waker, and its trunk to the leader.
 pub(crate) const FILES_PER_WORKER: usize = 3;
-/// The lease of a single node.
-const ENDLESS_LEASE: u64 = u64::MAX;
+
+/// Until when a node may write to clients, in nanoseconds by [`since_boot`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Lease(u64);
+
+impl Lease {
+    /// That of a node that needs none.
+    pub const ENDLESS: Lease = Lease(u64::MAX);
+
+    #[inline]
+    pub fn holds(self) -> bool {
+        self == Lease::ENDLESS || since_boot() < Duration::from_nanos(self.0)
+    }
+}
 
 /// A worker's clients are counted by the clones of this.
-type WorkerPlace = Arc<()>;
+pub(crate) type WorkerPlace = Arc<()>;
 
 pub(crate) enum WorkerOrder {
     /// A client of this node's reactor.
@@ -86,8 +94,7 @@ pub(crate) enum WorkerOrder {
     Frame(CarriedId, TrunkFrame<'static>),
     /// Data, with the bodies that belong between its bytes.
     Output(CarriedId, Vec<u8>, Option<Box<Splices>>),
-    Serving(ServingOrder),
-    Registered(RegisteredOrder),
+    Host(HostOrder),
     /// Gives the socket back.
     Release(CarriedId),
     /// The link to the leader, T, and what shows that the trunk lasts.
@@ -112,7 +119,8 @@ pub(crate) enum WorkerReport {
     Answered(CarriedId, Result<(), links::LinkError>),
     /// A relayed client whose lead has ended. Its socket is in no poll.
     Returned(Box<Connection>),
-    Progress(Vec<(CarriedId, ClientProgress)>),
+    /// Those of a host with a queue that do not wait for its batch.
+    Host(TrunkId, Vec<ClientReport>),
     /// It has panicked, perhaps in a front end, and closed all its connections.
     Failed(Box<WorkerPanic>),
 }
@@ -138,7 +146,7 @@ pub(crate) struct WorkerPanic {
 /// What the reactor sets for all workers.
 #[derive(Default)]
 struct ReactorTimes {
-    /// In nanoseconds, by [`engine::clock::since_boot`].
+    /// A [`Lease`].
     lease_end: AtomicU64,
     /// The broker's time.
     now: AtomicU64,
@@ -155,11 +163,7 @@ pub(crate) struct Workers {
     registry: Option<Registry>,
     times: Arc<ReactorTimes>,
     last_id: CarriedId,
-    /// Set while any of them serves.
-    known: Option<serving::KnownState>,
-    own: registering::SharedNode,
-    /// The one whose batch was taken last.
-    last_taken: usize,
+    own: hosts::SharedNode,
     /// The offers that the leader has not answered.
     offers: IdMap<CarriedId, relaying::Offer>,
 }
@@ -170,8 +174,8 @@ struct WorkerHandle {
     reports: Arc<Inbox<WorkerReport>>,
     place: WorkerPlace,
     leader_trunk: Weak<()>,
-    serving: Option<serving::ServingWorker>,
-    is_registering: bool,
+    host: Option<WorkerReach>,
+    lingering: Arc<LingeringShare>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -204,8 +208,10 @@ impl Workers {
                 ReactorId::new(number as u16 + 1),
             );
             let inboxes = (Arc::clone(&orders), Arc::clone(&reports));
+            let lingering = Arc::<LingeringShare>::default();
+            let share = Arc::clone(&lingering);
             // A front end cannot leave its thread.
-            let create = move || Worker::new(poll, inboxes.0, inboxes.1, times, id);
+            let create = move || Worker::new(poll, inboxes.0, inboxes.1, times, share, id);
             let thread = if threads == 0 {
                 started.inline = Some(Box::new(create()));
                 None
@@ -219,8 +225,8 @@ impl Workers {
                 reports,
                 place: Arc::default(),
                 leader_trunk: Weak::new(),
-                serving: None,
-                is_registering: false,
+                host: None,
+                lingering,
                 thread,
             });
         }
@@ -238,7 +244,7 @@ impl Workers {
 
     /// `None`: no lease is needed. A worker that sees it has all batches that were posted before.
     pub fn set_lease_end(&self, end: Option<Duration>) {
-        let nanos = end.map_or(ENDLESS_LEASE, |end| end.as_nanos() as u64);
+        let nanos = end.map_or(Lease::ENDLESS.0, |end| end.as_nanos() as u64);
         self.times.lease_end.store(nanos, Ordering::Release);
     }
 
@@ -279,7 +285,6 @@ impl Workers {
     /// Gives each worker its batch.
     pub fn post(&mut self, only_large: bool) {
         for worker in &mut self.workers {
-            worker.seal_events(only_large);
             let state = &mut *worker.end.state();
             if (!only_large || state.is_large())
                 && let TrunkBatch::Orders(orders) = &mut state.batch
@@ -301,6 +306,10 @@ impl Workers {
     pub fn take_reports(&self, number: usize, reports: &mut Vec<WorkerReport>) -> TrunkEnd {
         self.workers[number].reports.take(reports);
         self.workers[number].end.clone()
+    }
+
+    pub fn trunk_end(&self, worker: usize) -> TrunkEnd {
+        self.workers[worker].end.clone()
     }
 
     pub fn note_inline_readiness(&mut self) {

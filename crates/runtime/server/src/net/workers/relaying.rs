@@ -38,7 +38,7 @@ pub(crate) struct RelayedClient {
 }
 
 impl Workers {
-    fn order(&self, worker: usize, order: WorkerOrder) {
+    pub(super) fn order(&self, worker: usize, order: WorkerOrder) {
         self.workers[worker].end.state().order(order);
     }
 

@@ -1,9 +1,8 @@
 //! The loop of a worker. Each pass takes the batches that have arrived, visits the clients that are ready, and sends
 //! one batch to each reactor.
 
+mod hosting;
 mod orders;
-mod registering;
-mod serving;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
@@ -14,7 +13,6 @@ use std::time::{Duration, Instant};
 
 use broker::id::{ConsumerId, ReactorId};
 use broker::map::IdMap;
-use engine::clock::since_boot;
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 
@@ -22,11 +20,11 @@ use super::client::{CarriedClient, CreditPool, FrameSink};
 use super::client_link::ClientLink;
 use super::inbox::Inbox;
 use super::leader_trunk::{LeaderBatch, LeaderTrunk};
-use super::registered::RegisteredWorker;
-use super::served_loop::ServedLoop;
-use super::{ENDLESS_LEASE, ReactorTimes, WorkerOrder, WorkerPlace, WorkerReport};
+use super::memory::LingeringShare;
+use super::{Lease, ReactorTimes, WorkerOrder, WorkerPlace, WorkerReport};
 use crate::net::connection::READ_BYTES;
 use crate::net::linger::LINGER;
+use crate::net::served::host::Host;
 use crate::net::spare_buffers::is_reusable;
 use crate::net::trunk::frame::{CarriedId, PART_BYTES, TrunkFrame};
 
@@ -53,7 +51,7 @@ pub(super) struct Worker {
     reports: OwnBatch,
     shared: Arc<ReactorTimes>,
     /// As it was before the orders of this pass were taken.
-    known_lease_end: u64,
+    lease: Lease,
     trunk: Option<LeaderTrunk>,
     clients: IdMap<CarriedId, Box<WorkerClient>>,
     /// The clients whose sockets have not come yet. `None` before the leader's answer, then its frames for them.
@@ -69,12 +67,11 @@ pub(super) struct Worker {
     deadlines: BTreeSet<(Instant, CarriedId)>,
     /// Oldest first.
     lingering: BTreeSet<(Instant, CarriedId)>,
-    /// From the first connection that it serves in a lead, to the end of that lead.
-    served: Option<Box<ServedLoop>>,
-    registered: Option<Box<RegisteredWorker>>,
+    host: Option<Box<Host>>,
+    lingering_share: Arc<LingeringShare>,
     /// How many trunks to a leader it has had.
     trunks: u64,
-    /// Of its earlier event loops.
+    /// Of its earlier hosts.
     last_consumer: ConsumerId,
     scratch: Vec<u8>,
     is_stopped: bool,
@@ -100,18 +97,21 @@ enum ClientWay {
 
 /// What this node's reactor gets at the end of the pass.
 #[derive(Default)]
-struct OwnBatch {
+pub(crate) struct OwnBatch {
     reports: Vec<WorkerReport>,
     /// It must act on one of them.
-    is_urgent: bool,
-    /// The reports of progress since it was last woken.
-    unwoken: usize,
+    pub is_urgent: bool,
 }
 
 impl OwnBatch {
-    fn report(&mut self, report: WorkerReport) {
+    pub fn report(&mut self, report: WorkerReport) {
         self.reports.push(report);
         self.is_urgent = true;
+    }
+
+    /// It does not wake the reactor.
+    pub fn report_later(&mut self, report: WorkerReport) {
+        self.reports.push(report);
     }
 }
 
@@ -135,7 +135,7 @@ impl FrameSink for WaySink<'_> {
     fn send_later(&mut self, frame: TrunkFrame<'_>) {
         match self {
             WaySink::Queue(id, batch) => {
-                (batch.reports).push(WorkerReport::Frame(*id, frame.into_owned()));
+                batch.report_later(WorkerReport::Frame(*id, frame.into_owned()));
             }
             WaySink::Trunk(id, Some(batch)) => batch.send_later(*id, &frame),
             WaySink::Trunk(_, None) => {}
@@ -165,6 +165,7 @@ impl Worker {
         orders: Arc<Inbox<WorkerOrder>>,
         reactor: Arc<Inbox<WorkerReport>>,
         shared: Arc<ReactorTimes>,
+        lingering_share: Arc<LingeringShare>,
         id: ReactorId,
     ) -> Worker {
         Worker {
@@ -176,7 +177,7 @@ impl Worker {
             reactor,
             reports: OwnBatch::default(),
             shared,
-            known_lease_end: 0,
+            lease: Lease(0),
             trunk: None,
             clients: IdMap::default(),
             offers: IdMap::default(),
@@ -188,8 +189,8 @@ impl Worker {
             passed_at: Instant::now(),
             deadlines: BTreeSet::new(),
             lingering: BTreeSet::new(),
-            served: None,
-            registered: None,
+            host: None,
+            lingering_share,
             trunks: 0,
             last_consumer: ConsumerId::start_of(id),
             scratch: Vec::new(),
@@ -207,15 +208,15 @@ impl Worker {
     pub fn timeout(&self) -> Option<Duration> {
         let trunk = self.trunk.as_ref();
         let has_input = trunk.is_some_and(|it| it.link.is_readable());
-        let registered = self.registered.as_ref();
-        let has_parts = registered.is_some_and(|it| !it.output.is_empty())
-            && trunk.is_some_and(|it| it.link.is_writable());
+        let host = self.host.as_ref();
+        let has_parts =
+            host.is_some_and(|it| it.has_parts()) && trunk.is_some_and(|it| it.link.is_writable());
         if self.has_events || has_input || has_parts || !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
         let first = self.deadlines.first().map(|(at, _)| *at);
         let stall = (!self.stalled.is_empty()).then(|| self.passed_at + STALL);
-        let due = registered.and_then(|it| it.due);
+        let due = host.and_then(|it| it.due);
         let deadlines = [first, stall, due, trunk.map(LeaderTrunk::deadline)];
         let earliest = deadlines.into_iter().flatten().min();
         earliest.map(|at| at.saturating_duration_since(Instant::now()))
@@ -223,15 +224,10 @@ impl Worker {
 
     pub fn pass(&mut self, timeout: Option<Duration>) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.work(timeout))) {
-            let (served, registered) = (self.take_served(), self.registered.take());
-            let loops = [
-                served.as_deref(),
-                registered.as_ref().and_then(|it| it.serving.as_ref()),
-            ];
-            let call = (loops.into_iter().flatten())
-                .find_map(|it| it.event_loop.frontends.unfinished_call());
-            let client = call.and_then(|call| registered.as_ref()?.origin_of(call.session?));
-            let _ = catch_unwind(AssertUnwindSafe(|| drop((served, registered))));
+            let host = self.take_host();
+            let call = host.as_ref().and_then(|it| it.unfinished_call());
+            let client = call.and_then(|call| host.as_ref()?.origin_of(call.session?));
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(host)));
             (self.trunk, self.pool) = (None, CreditPool::default());
             self.clients.clear();
             self.offers.clear();
@@ -249,7 +245,6 @@ impl Worker {
 
     fn post_reports(&mut self) {
         if std::mem::take(&mut self.reports.is_urgent) {
-            self.reports.unwoken = 0;
             self.reactor.post_and_wake(&mut self.reports.reports);
         } else if !self.reports.reports.is_empty() {
             self.reactor.post(&mut self.reports.reports);
@@ -261,17 +256,13 @@ impl Worker {
             self.scratch = vec![0; 2 * READ_BYTES];
         }
         self.wake_stalled();
-        let has_lease = || has_lease(self.known_lease_end);
-        let served = self.served.as_ref().and_then(|it| it.timeout(has_lease));
-        let timeout = timeout.into_iter().chain(served).min();
         self.await_events(timeout);
-        self.update_served_time(timeout);
-        self.known_lease_end = self.shared.lease_end.load(Ordering::Acquire);
+        self.lease = Lease(self.shared.lease_end.load(Ordering::Acquire));
+        self.begin_host_pass();
         self.follow_memory();
         self.take_orders();
-        self.serve();
         self.read_trunk();
-        self.serve_registered();
+        self.run_host();
         let visits_max = VISITS_MAX + std::mem::take(&mut self.woken);
         for _ in 0..self.ready.len().min(visits_max) {
             if let Some(id) = self.ready.pop_front() {
@@ -331,10 +322,10 @@ impl Worker {
         let id = (token / 2) as CarriedId;
         let Some(WorkerClient { client, way, .. }) = self.clients.get_mut(&id).map(Box::as_mut)
         else {
-            if let Some(registered) = &mut self.registered {
-                registered.note_readiness(id, event);
+            if let Some(host) = &mut self.host {
+                host.note_readiness(id, event);
             }
-            return self.note_served_readiness(id, event);
+            return;
         };
         match way {
             ClientWay::Link(link) if !token.is_multiple_of(2) => link.note_readiness(event),
@@ -368,7 +359,7 @@ impl Worker {
         let (pool, scratch) = (&mut self.pool, &mut self.scratch[..]);
         let (may_write, bytes_max) = match way {
             ClientWay::Queue => {
-                let may_write = !client.has_output() || has_lease(self.known_lease_end);
+                let may_write = !client.has_output() || self.lease.holds();
                 (may_write, READ_BYTES)
             }
             ClientWay::Trunk if self.trunk.as_ref().is_some_and(|it| !it.batch.has_room()) => {
@@ -458,7 +449,7 @@ impl Worker {
         let Some(WorkerClient { client, way, .. }) = self.take(id) else {
             return;
         };
-        let may_write = !matches!(way, ClientWay::Queue) || has_lease(self.known_lease_end);
+        let may_write = !matches!(way, ClientWay::Queue) || self.lease.holds();
         self.end_way(id, way, &client);
         client.close(&mut self.scratch, may_write);
     }
@@ -487,8 +478,4 @@ impl Worker {
         taken.client.set_unconsumed(0, &mut self.pool);
         Some(taken)
     }
-}
-
-fn has_lease(end: u64) -> bool {
-    end == ENDLESS_LEASE || since_boot() < Duration::from_nanos(end)
 }

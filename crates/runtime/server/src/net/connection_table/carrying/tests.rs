@@ -76,7 +76,7 @@ impl CarryingTable {
         socket.set_nonblocking(true).unwrap();
         ours.set_nonblocking(true).unwrap();
         let peer = Peer {
-            protocol: Protocol::Amqp,
+            protocol: Protocol::Mqtt,
             remote,
             local: ours.local_addr().unwrap(),
         };

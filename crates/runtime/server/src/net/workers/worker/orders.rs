@@ -39,15 +39,12 @@ impl Worker {
             WorkerOrder::Frame(attempt, part) if part.is_part() => {
                 (self.take_part(attempt, part)).expect("the own reactor keeps the rules");
             }
-            WorkerOrder::Registered(order) => self.execute_registered(order),
+            WorkerOrder::Host(order) => self.execute_for_host(order),
             WorkerOrder::Frame(id, frame) => {
                 // Reports that the reactor waits for may be posted already.
                 self.reports.is_urgent |= frame == TrunkFrame::Flush;
-                if let Some(frame) = self.pass_to_served(id, frame) {
-                    (self.pass_to_client(id, frame)).expect("the own reactor keeps the rules");
-                }
+                (self.pass_to_client(id, frame)).expect("the own reactor keeps the rules");
             }
-            WorkerOrder::Serving(order) => self.execute_serving(order),
             WorkerOrder::Output(id, frames, splices) => {
                 if let Some(known) = self.clients.get_mut(&id) {
                     known.client.add_output(frames, splices);
@@ -88,10 +85,7 @@ impl Worker {
             }
             WorkerOrder::Lead(lead) => self.follow_lead(lead),
             WorkerOrder::Stop => {
-                self.end_serving();
-                if let Some(mut registered) = self.registered.take() {
-                    registered.close_sockets(&mut self.scratch);
-                }
+                self.end_host();
                 self.read_last_frames();
                 self.trunk = None;
                 Vec::from_iter(self.clients.keys().copied())
@@ -102,8 +96,8 @@ impl Worker {
     }
 
     fn follow_lead(&mut self, lead: FollowedLead) {
-        if let Some(registered) = &mut self.registered {
-            registered.follow_lead(lead);
+        if let Some(host) = &mut self.host {
+            host.follow_lead(lead);
         }
         if lead != FollowedLead::Back {
             self.read_last_frames();
@@ -261,7 +255,7 @@ impl Worker {
     }
 
     fn trunk_ended(&mut self, loss: &TrunkLoss) {
-        // It dials another one for a registered worker.
+        // It dials another one for a host that reattaches.
         self.reports.is_urgent = true;
         if !matches!(loss, TrunkLoss::Closed) {
             tracing::warn!("the clients of a trunk to the leader are disconnected: {loss}");

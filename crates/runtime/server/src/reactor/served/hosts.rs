@@ -1,22 +1,24 @@
-//! What a member does for its own [registered workers](crate::net::registered), in every role.
+//! Starts the hosts on this node's workers. A member tells those that reattach of its state in every role.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use broker::id::SessionId;
 use broker::node::MACHINE_VERSION_FIFTH;
 use config::ServerConfig;
 use engine::EngineRole;
 use gateway::frontend::{Alarms, FrontendKind};
 use gateway::frontends::Frontends;
 use gateway::served::WorkerQuestion;
+use reattach::TrunkId;
 use sha2::{Digest, Sha256};
 
-use super::{Reactor, blocking_alarms};
-use crate::net::workers::RegisteredStart;
+use crate::net::served::host::{HostStart, LinkStart, ReattachingStart};
 use crate::parts::FrontendSetup;
+use crate::reactor::{Reactor, blocking_alarms};
 
-pub(super) struct Registering {
+pub(in crate::reactor) struct Reattachment {
     /// The instances of the workers share the limits of this one, which has no client.
     first: Option<Frontends>,
     /// A digest of what a front end uses after the login.
@@ -36,7 +38,7 @@ impl Reactor {
         let is_wanted = (self.lead.config.cluster.as_ref()).is_some_and(|it| it.reattach);
         if is_wanted && self.cluster.is_some() && self.replication.is_none() {
             self.event_loop.engine.admit_workers();
-            self.registering = Some(Registering {
+            self.reattachment = Some(Reattachment {
                 first: None,
                 settings: digest(&self.lead.config),
                 has_registered: Arc::default(),
@@ -45,22 +47,22 @@ impl Reactor {
     }
 
     /// Once per turn. Gives each worker its front end as soon as the cluster allows it, and again after a panic.
-    pub(super) fn start_registering(&mut self) {
+    pub(in crate::reactor) fn start_reattaching(&mut self) {
         let (engine, workers) = (
             &self.event_loop.engine,
             &mut self.event_loop.connections.workers,
         );
-        let (Some(registering), Some(cluster), Some(replica)) =
-            (&mut self.registering, &self.cluster, engine.replica())
+        let (Some(reattachment), Some(cluster), Some(replica)) =
+            (&mut self.reattachment, &self.cluster, engine.replica())
         else {
             return;
         };
-        while let Some(worker) = workers.next_unregistered()
+        while let Some(worker) = workers.next_without_host()
             && replica.machine_version() >= MACHINE_VERSION_FIFTH
             && !replica.is_witness()
             && matches!(engine.role(), EngineRole::Follows | EngineRole::Leads)
         {
-            let first = registering.first.get_or_insert_with(|| {
+            let first = reattachment.first.get_or_insert_with(|| {
                 let mut all = (self.lead.create_frontends)(&FrontendSetup {
                     config: &self.lead.config,
                     node: &self.lead.node,
@@ -75,28 +77,65 @@ impl Reactor {
             let Some(frontend) = first.at(WorkerQuestion::PROTOCOL).and_then(|it| it.seed()) else {
                 return;
             };
-            let start = RegisteredStart {
+            let link = LinkStart::Reattaching(ReattachingStart {
                 frontend,
-                settings: registering.settings,
+                settings: reattachment.settings,
                 member: replica.number().0,
                 timeout: cluster.election_timeout(),
-                clock: self.clock.copy(),
-                limits: self.lead.config.limits.clone(),
                 counts_churn: worker == 0,
-                has_registered: Arc::clone(&registering.has_registered),
+                has_registered: Arc::clone(&reattachment.has_registered),
                 counters: Arc::clone(&cluster.relays.counters),
-            };
-            workers.begin_registering(worker, start, engine.node());
+            });
+            let (clock, limits) = (self.clock.copy(), self.lead.config.limits.clone());
+            workers.begin_host(
+                worker,
+                HostStart {
+                    clock,
+                    limits,
+                    link,
+                },
+                engine.node(),
+            );
         }
     }
 
+    /// The host with a queue for a connection of this lead. It is started if its worker has none.
+    pub(super) fn queued_host(&mut self, session: SessionId) -> Option<TrunkId> {
+        let event_loop = &mut self.event_loop;
+        let worker = event_loop.connections.workers.least_busy();
+        let way = event_loop.connections.workers.trunk_end(worker);
+        if event_loop.connections.workers.has_host(worker) {
+            return event_loop.connections.hosts.queue_at(&way);
+        }
+        let (seed, alarms) = (event_loop.seed(session)?, event_loop.alarms());
+        let (clock, limits) = (self.clock.copy(), self.lead.config.limits.clone());
+        let (connections, node) = (&mut event_loop.connections, event_loop.engine.node());
+        if !connections.hosts.is_begun() {
+            (connections.hosts).prepare(node.topology(), limits.outbox_bytes);
+        }
+        let (host, batches) = connections.hosts.add_queue(worker, &way);
+        let link = LinkStart::Queue(seed, host, batches);
+        connections.workers.set_alarms(alarms);
+        (connections.workers).begin_host(
+            worker,
+            HostStart {
+                clock,
+                limits,
+                link,
+            },
+            node,
+        );
+        event_loop.inform_workers();
+        Some(host)
+    }
+
     /// Must follow each advance of consensus. A lead has told the workers of its changes in its steps.
-    pub(super) fn share_applied_changes(&mut self, has_led: bool) {
-        if self.registering.is_some() {
+    pub(in crate::reactor) fn share_applied_changes(&mut self, has_led: bool) {
+        if self.reattachment.is_some() {
             let engine = &mut self.event_loop.engine;
             let mut facts = engine.take_applied_changes();
             let workers = &mut self.event_loop.connections.workers;
-            if has_led && self.event_loop.connections.registered.is_begun() {
+            if has_led && self.event_loop.connections.hosts.core.is_some() {
                 facts.clear();
             }
             let leads = engine.role() == EngineRole::Leads;
@@ -110,8 +149,8 @@ impl Reactor {
     }
 
     /// In a turn without a lead. This node's shortage of memory and its operator's alarms block its own publishers.
-    pub(super) fn follow_for_workers(&mut self, own: Alarms) {
-        if self.registering.is_some() && self.event_loop.engine.role() != EngineRole::Leads {
+    pub(in crate::reactor) fn follow_for_workers(&mut self, own: Alarms) {
+        if self.reattachment.is_some() && self.event_loop.engine.role() != EngineRole::Leads {
             self.update_memory_account();
             let workers = &mut self.event_loop.connections.workers;
             let disk = self.monitor.forced_alarms().disk;
@@ -120,7 +159,9 @@ impl Reactor {
         }
     }
 
-    pub(super) fn served_connections(&self) -> usize {
-        (self.cluster.as_ref()).map_or(0, |cluster| cluster.relays.counters.served())
+    /// Those on this node's hosts.
+    pub(in crate::reactor) fn served_connections(&self) -> usize {
+        let reattaching = (self.cluster.as_ref()).map_or(0, |it| it.relays.counters.served());
+        reattaching + self.event_loop.connections.hosts.queued_sessions()
     }
 }

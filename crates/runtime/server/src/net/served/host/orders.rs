@@ -10,8 +10,8 @@ use gateway::frontend::Alarms;
 use gateway::served::{CoreState, WorkerAnswer, WorkerQuestion};
 use reattach::clients::{ClientMove, ClientOrder, ClientReport, LeadState};
 
-use super::RegisteredWorker;
 use super::clients::SocketEnd;
+use super::{CoreLink, Host};
 
 /// It holds until the next lead speaks.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl KnownLead {
     }
 }
 
-impl RegisteredWorker {
+impl Host {
     pub(super) fn core_state(&self) -> CoreState {
         let (own, lead) = (&self.node, &self.lead);
         let mut state = CoreState {
@@ -43,7 +43,7 @@ impl RegisteredWorker {
             alarms: own.alarms,
             is_recording: lead.state.is_recording,
         };
-        if own.lead.is_none() {
+        if own.lead.is_none() && !self.has_queue() {
             state.topology = state.topology.blocking(&lead.full, &lead.blocked);
             state.alarms = Alarms {
                 memory: own.alarms.memory || lead.state.alarms.memory,
@@ -59,7 +59,7 @@ impl RegisteredWorker {
             return;
         };
         let state = self.core_state();
-        let Some(event_loop) = self.serving.as_mut().map(|it| &mut it.event_loop) else {
+        let Some(event_loop) = self.hosted.as_mut().map(|it| &mut it.event_loop) else {
             return;
         };
         let lead = &mut self.lead;
@@ -76,7 +76,7 @@ impl RegisteredWorker {
 
     /// Returns an order that needs a socket.
     pub(super) fn take_order(&mut self, order: ClientOrder) -> Option<Box<ClientMove>> {
-        match (order, self.serving.as_mut().map(|it| &mut it.event_loop)) {
+        match (order, self.hosted.as_mut().map(|it| &mut it.event_loop)) {
             (ClientOrder::Serve(moved), _) => return Some(moved),
             (ClientOrder::State(state), _) => {
                 self.lead.full = Arc::new(state.full.iter().copied().collect());
@@ -113,21 +113,9 @@ impl RegisteredWorker {
         None
     }
 
-    /// The core adds up the counters of all attempts.
-    pub(super) fn reset_counters(&mut self) {
-        let frontend = (self.serving.as_mut())
-            .and_then(|it| it.event_loop.frontends.at(WorkerQuestion::PROTOCOL));
-        if let Some(frontend) = frontend.and_then(|it| it.as_rabbitmq()) {
-            frontend.reset_traffic();
-        }
-        if let Some(first) = self.first.as_rabbitmq().filter(|_| self.start.counts_churn) {
-            first.reset_churn();
-        }
-    }
-
     fn answer(&mut self, question: &WorkerQuestion) -> WorkerAnswer {
         let mut answer = WorkerAnswer::default();
-        let Some(event_loop) = self.serving.as_mut().map(|it| &mut it.event_loop) else {
+        let Some(event_loop) = self.hosted.as_mut().map(|it| &mut it.event_loop) else {
             return answer;
         };
         event_loop.for_each_frontend(|frontend, cx| answer = question.answer(frontend, cx));
@@ -140,8 +128,8 @@ impl RegisteredWorker {
                 answer.transferred.push((*session, bytes));
             }
         }
-        if let Some(first) = self.first.as_rabbitmq().filter(|_| self.start.counts_churn) {
-            answer.churn = first.churn();
+        if let CoreLink::Reattaching(own) = &mut self.link {
+            answer.churn = own.churn();
         }
         answer
     }

@@ -1,10 +1,9 @@
-//! The sockets of the connections that a worker serves, as its event loop sees them.
+//! The sockets of a host, as its event loop sees them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use broker::command_batch::CommandBatch;
 use broker::id::{NamespaceId, SessionId};
@@ -17,30 +16,40 @@ use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, TlsIdentity};
 use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
+use mio::event::Event;
+use reattach::clients::ClientReport;
 
-use super::WorkerPlace;
-use super::exchange::{ClientNote, ClientProgress, ServedBytes, ServedSocket, unnoticed_bytes};
-use crate::net::connection::{Connection, PendingClose, SocketFlush};
+use crate::net::connection::{Connection, PeerNews, PendingClose, SocketFlush};
 use crate::net::connection_table::send::PORTIONS_MAX;
+use crate::net::linger::WriteSide;
+use crate::net::served::unnoticed_bytes;
 use crate::net::spare_buffers::SpareBuffers;
 use crate::net::trunk::frame::CarriedId;
+use crate::net::workers::{Lease, WorkerPlace};
 
 const ONLY_AT_LOGIN: &str = "only the reactor has logins";
 const ONLY_FOR_BRIDGES: &str = "only the reactor dials";
 
-pub(super) struct ServedClient {
+#[derive(Clone, Copy)]
+pub(crate) enum SocketEnd {
+    Now,
+    Lingering(WriteSide),
+}
+
+pub(crate) struct HostedClient {
     pub id: CarriedId,
     pub connection: Connection,
-    pub place: WorkerPlace,
-    bytes: Arc<ServedBytes>,
-    /// What the reactor counts as unsent, as far as this worker has its events.
+    _place: WorkerPlace,
+    /// What the core counts as unsent, as far as this host has its events.
     pub counted_bytes: usize,
     /// The part of that which was left in the socket's buffer at the last report.
     reported_bytes: usize,
     /// The next flush reports its progress, however small that is.
     pub is_asked: bool,
     pub is_input_ended: bool,
-    pub is_broken: bool,
+    is_broken: bool,
+    is_probed: bool,
+    deadline: Option<Instant>,
     /// Its upload waits for memory.
     is_in_line: bool,
     /// Its last input waits for an answer about the topology, and it is not read meanwhile.
@@ -48,9 +57,9 @@ pub(super) struct ServedClient {
 }
 
 #[derive(Default)]
-pub(super) struct ServedClients {
+pub(crate) struct HostedClients {
     pub limits: LimitsConfig,
-    clients: IdMap<SessionId, Box<ServedClient>>,
+    clients: IdMap<SessionId, Box<HostedClient>>,
     sessions: IdMap<CarriedId, SessionId>,
     /// Have something to read.
     pub ready: Vec<SessionId>,
@@ -62,23 +71,27 @@ pub(super) struct ServedClients {
     spare: SpareBuffers,
     /// Output for closed sessions is written here and discarded.
     discarded: Vec<u8>,
-    /// It only counts, for the account of memory. The reactor has the bound.
+    /// It only counts, for the account of memory. The core has the bound.
     output: OutputBudget,
-    /// Set in a registered worker: those whose input needs a question about the topology.
+    /// Set in a host that reattaches: those whose input needs a question about the topology.
     pub unasked: Option<Vec<SessionId>>,
-    /// For the next batch.
-    pub notes: Vec<(SessionId, ClientNote)>,
-    /// The reactor must learn of these before their progress, which looks like that of a fast reader.
-    pub broken: Vec<CarriedId>,
-    pub progress: Vec<(CarriedId, ClientProgress)>,
-    /// The reactor may be waiting for that progress.
+    /// They follow the commands so far.
+    pub reports: Vec<ClientReport>,
+    pub progress: Vec<ClientReport>,
+    /// The core may be waiting for that progress.
     pub is_awaited: bool,
+    /// A write has failed.
+    pub broken: Vec<SessionId>,
+    /// The host must remove these.
+    pub ending: VecDeque<(SessionId, SocketEnd)>,
+    deadlines: BTreeSet<(Instant, SessionId)>,
 }
 
-impl ServedClient {
-    pub fn take_progress(&mut self, unsent_bytes: usize) -> ClientProgress {
+impl HostedClient {
+    pub fn take_progress(&mut self, unsent_bytes: usize) -> ClientReport {
         self.reported_bytes = unsent_bytes;
-        ClientProgress {
+        ClientReport::Progress {
+            session: self.connection.session,
             replaced_bytes: std::mem::replace(&mut self.counted_bytes, unsent_bytes),
             unsent_bytes,
         }
@@ -89,28 +102,29 @@ impl ServedClient {
     }
 }
 
-impl ServedClients {
-    pub fn new(limits: LimitsConfig) -> ServedClients {
-        let mut clients = ServedClients {
+impl HostedClients {
+    pub fn new(limits: LimitsConfig) -> HostedClients {
+        let mut clients = HostedClients {
             limits,
-            ..ServedClients::default()
+            ..HostedClients::default()
         };
         clients.output.follow_memory_limit(Some(u64::MAX));
         clients
     }
 
-    pub fn add(&mut self, socket: ServedSocket) {
-        let (id, session) = (socket.id, socket.connection.session);
-        let client = ServedClient {
+    pub fn add(&mut self, id: CarriedId, connection: Connection, place: WorkerPlace) {
+        let session = connection.session;
+        let client = HostedClient {
             id,
-            connection: socket.connection,
-            place: socket.place,
-            bytes: socket.bytes,
+            connection,
+            _place: place,
             is_asked: false,
             counted_bytes: 0,
             reported_bytes: 0,
             is_input_ended: false,
             is_broken: false,
+            is_probed: false,
+            deadline: None,
             is_in_line: false,
             is_unchecked: false,
         };
@@ -119,10 +133,17 @@ impl ServedClients {
         self.resumed.push(session);
     }
 
-    pub fn remove(&mut self, session: SessionId) -> Option<ServedClient> {
+    pub fn remove(&mut self, session: SessionId) -> Option<HostedClient> {
         let client = *self.clients.remove(&session)?;
         self.sessions.remove(&client.id);
+        if let Some(deadline) = client.deadline {
+            self.deadlines.remove(&(deadline, session));
+        }
         Some(client)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.clients.is_empty()
     }
 
     pub fn sessions(&self) -> Vec<SessionId> {
@@ -133,12 +154,12 @@ impl ServedClients {
         self.sessions.get(&id).copied()
     }
 
-    pub fn client(&mut self, session: SessionId) -> Option<&mut ServedClient> {
+    pub fn client(&mut self, session: SessionId) -> Option<&mut HostedClient> {
         self.clients.get_mut(&session).map(Box::as_mut)
     }
 
     /// The next flush visits it.
-    pub fn touch(&mut self, session: SessionId) -> Option<&mut ServedClient> {
+    pub fn touch(&mut self, session: SessionId) -> Option<&mut HostedClient> {
         let client = self.clients.get_mut(&session)?;
         if !std::mem::replace(&mut client.connection.dirty, true) {
             self.dirty.push(session);
@@ -196,24 +217,71 @@ impl ServedClients {
         }
     }
 
-    pub fn note(&mut self, session: SessionId, note: ClientNote) {
-        self.notes.push((session, note));
+    /// Whether its socket or its unread bytes are about to be offered.
+    pub fn has_input(&self, session: SessionId) -> bool {
+        (self.clients.get(&session)).is_some_and(|it| it.connection.queued || it.is_unchecked)
+    }
+
+    pub fn note_readiness(&mut self, session: SessionId, event: &Event) {
+        let Some(client) = self.client(session) else {
+            return;
+        };
+        let news = client.connection.note_readiness(event);
+        if client.connection.has_output() {
+            self.touch(session);
+        }
+        // Reading must continue even if it was paused, to find the end.
+        if news == PeerNews::HungUp {
+            self.end_pause(session);
+        }
+        if news != PeerNews::None {
+            self.reports.push(ClientReport::PeerClosed(session));
+        }
+        self.queue_read(session);
+    }
+
+    /// It is overdue after this time. That never extends a deadline.
+    pub fn limit(&mut self, session: SessionId, time: Duration) {
+        let deadline = Instant::now() + time;
+        if let Some(client) = self.clients.get_mut(&session)
+            && client.deadline.is_none_or(|earlier| deadline < earlier)
+        {
+            if let Some(later) = client.deadline.replace(deadline) {
+                self.deadlines.remove(&(later, session));
+            }
+            self.deadlines.insert((deadline, session));
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
+    pub fn take_overdue(&mut self) -> Option<SessionId> {
+        self.deadline().filter(|at| *at <= Instant::now())?;
+        let (_, session) = self.deadlines.pop_first()?;
+        self.client(session)?.deadline = None;
+        Some(session)
     }
 
     pub fn set_in_line(&mut self, session: SessionId, is_in_line: bool) {
         self.change_hold(session, |client| client.is_in_line = is_in_line);
     }
 
-    pub fn end_pause(&mut self, session: SessionId) {
+    fn end_pause(&mut self, session: SessionId) {
         self.change_hold(session, |client| client.connection.read_paused = false);
     }
 
-    fn change_hold(&mut self, session: SessionId, change: impl FnOnce(&mut ServedClient)) {
+    fn change_hold(&mut self, session: SessionId, change: impl FnOnce(&mut HostedClient)) {
         if let Some(client) = self.clients.get_mut(&session) {
             let was_held = client.is_held();
             change(client);
             if client.is_held() != was_held {
-                self.notes.push((session, ClientNote::Held(!was_held)));
+                self.reports.push(ClientReport::Held(session, !was_held));
+                // The end of a stream can be stuck behind bytes that are not read.
+                if !std::mem::replace(&mut client.is_probed, true) {
+                    client.connection.keep_alive();
+                }
             }
         }
     }
@@ -226,24 +294,24 @@ impl ServedClients {
         !self.dirty.is_empty() || !self.portions.is_empty()
     }
 
-    /// Sends all unsent bytes, as far as the sockets take them. `has_lease` is asked before each write.
-    pub fn flush(&mut self, has_lease: impl Fn() -> bool) {
+    /// Sends all unsent bytes, as far as the sockets take them. The lease is checked before each write.
+    pub fn flush(&mut self, lease: Lease) {
         for _ in 0..PORTIONS_MAX {
             if let Some(session) = self.portions.pop_front() {
                 self.touch(session);
             }
         }
         for session in std::mem::take(&mut self.dirty) {
-            self.send(session, &has_lease);
+            self.send(session, lease);
         }
     }
 
-    fn send(&mut self, session: SessionId, has_lease: impl Fn() -> bool) {
+    fn send(&mut self, session: SessionId, lease: Lease) {
         let Some(client) = self.clients.get_mut(&session) else {
             return;
         };
         let connection = &mut client.connection;
-        connection.dirty = connection.has_output() && !has_lease();
+        connection.dirty = connection.has_output() && !lease.holds();
         if connection.dirty {
             connection.end_splices(0);
             self.dirty.push(session);
@@ -257,7 +325,7 @@ impl ServedClients {
                 SocketFlush::Broken => {
                     connection.drop_output();
                     if !std::mem::replace(&mut client.is_broken, true) {
-                        self.broken.push(client.id);
+                        self.broken.push(session);
                     }
                 }
             }
@@ -268,22 +336,22 @@ impl ServedClients {
             self.resumed.push(session);
         }
         self.output.set_unsent(session, unsent);
-        (client.bytes.received).store(connection.received_bytes, Relaxed);
-        client.bytes.sent.store(connection.sent_bytes, Relaxed);
         let is_awaited = std::mem::take(&mut client.is_asked)
             || unsent != client.reported_bytes
             || connection.pending_close.is_some() && unsent != client.counted_bytes;
         self.is_awaited |= is_awaited;
         // A report for each small message would cost the reactor a fifteenth of its time.
-        if is_awaited || client.counted_bytes - unsent > unnoticed_bytes(&self.limits) / 2 {
-            self.progress
-                .push((client.id, client.take_progress(unsent)));
+        let is_due =
+            is_awaited || client.counted_bytes - unsent > unnoticed_bytes(&self.limits) / 2;
+        // The progress of a broken socket would make the core resume its deliveries.
+        if is_due && !client.is_broken {
+            self.progress.push(client.take_progress(unsent));
         }
         self.queue_read(session);
     }
 }
 
-impl Connections for ServedClients {
+impl Connections for HostedClients {
     fn out(&mut self, session: SessionId) -> &mut Vec<u8> {
         let Some(client) = self.clients.get_mut(&session) else {
             self.discarded.clear();
@@ -338,15 +406,15 @@ impl Connections for ServedClients {
     }
 
     fn set_end_reason(&mut self, session: SessionId, reason: &str) {
-        self.note(session, ClientNote::EndReason(reason.into()));
+        (self.reports).push(ClientReport::EndReason(session, reason.into()));
     }
 
     fn log_refusal(&mut self, session: SessionId, reason: fmt::Arguments<'_>) {
-        self.note(session, ClientNote::Refusal(reason.to_string()));
+        (self.reports).push(ClientReport::Refusal(session, reason.to_string()));
     }
 
     fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
-        self.note(session, ClientNote::RefusedChange(change));
+        (self.reports).push(ClientReport::RefusedChange(session, change));
     }
 
     fn unsent(&self, session: SessionId) -> usize {
@@ -360,13 +428,21 @@ impl Connections for ServedClients {
 
     fn close(&mut self, session: SessionId, closing: CloseMode) {
         if let Some(client) = self.touch(session) {
-            // The mode decides whether it is still read. The reactor has the deadline.
+            // The mode decides whether it is still read.
             client.connection.pending_close = Some(PendingClose {
                 closing,
                 deadline: Instant::now(),
                 peer_closed: false,
             });
-            self.note(session, ClientNote::Close(closing));
+            let end = match closing {
+                CloseMode::Now => SocketEnd::Now,
+                CloseMode::AfterFlush => SocketEnd::Lingering(WriteSide::ClosesAfterFlush),
+                CloseMode::AwaitPeer => SocketEnd::Lingering(WriteSide::WaitsForPeer),
+                CloseMode::Grace { limit_ms } => {
+                    return self.limit(session, Duration::from_millis(limit_ms));
+                }
+            };
+            self.ending.push_back((session, end));
         }
     }
 
@@ -384,7 +460,7 @@ impl Connections for ServedClients {
     }
 }
 
-impl ConnectionBuffers for ServedClients {
+impl ConnectionBuffers for HostedClients {
     fn take_resumed(&mut self) -> Vec<SessionId> {
         std::mem::take(&mut self.resumed)
     }
@@ -402,7 +478,7 @@ impl ConnectionBuffers for ServedClients {
         }
     }
 
-    /// The reactor pauses deliveries before they are sent here.
+    /// The core pauses deliveries before they are sent here.
     fn relieve(&mut self, _commands: &mut CommandBatch) {}
 
     fn output_budget(&self) -> Option<&OutputBudget> {

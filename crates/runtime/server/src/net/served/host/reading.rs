@@ -1,50 +1,41 @@
-//! The event loop of a worker, which runs a front end for the connections that it [serves](gateway::served).
-//!
-//! A pass executes the reactor's orders, writes their answers, reads each ready socket once, and offers one batch.
+//! The event loop of a host, and how it reads its sockets.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use broker::command_batch::CommandBatch;
 use broker::id::{ConsumerId, Millis, SessionId};
 use broker::topology::Topology;
-use broker::work::SHARE;
+use config::LimitsConfig;
 use engine::clock::Clock;
 use gateway::access::{Access, Credentials, Denied, User};
 use gateway::client_memory::SWEEP_MS;
 use gateway::event_loop::{AccessControl, EventLoop};
-use gateway::frontend::Peer;
-use gateway::served::{ServedEvents, TrunkEngine};
+use gateway::frontend::{Connections, Peer};
+use gateway::served::{LoopSeed, ServedEvents, TrunkEngine};
 
-use super::exchange::{BatchSlot, ClientNote, ServedBatch, ServingStart};
-use super::served_clients::ServedClients;
+use super::clients::{HostedClients, SocketEnd};
 use crate::net::connection::SocketRead;
-use crate::net::trunk::frame::TrunkFrame;
+use crate::net::workers::Lease;
 use crate::reactor::pauses::PauseDetector;
 use crate::system::entropy::Entropy;
 
-/// How soon a worker looks again at what nobody tells it of: the lease, and the backlog of the log.
-const RETRY: Duration = Duration::from_millis(2);
+/// How soon a host looks again at what nobody tells it of: the lease, and the backlog of the log.
+pub(super) const RETRY: Duration = Duration::from_millis(2);
 
-pub(super) struct ServedLoop {
-    pub event_loop: EventLoop<TrunkEngine, ServedClients, NoLogins>,
-    batches: Arc<BatchSlot>,
-    /// The work that was done when the last batch ended.
-    spent_before: u64,
-    /// The next batch waits for room.
-    is_waiting: bool,
-    /// A registered worker may not read.
+pub(crate) struct HostedLoop {
+    pub event_loop: EventLoop<TrunkEngine, HostedClients, NoLogins>,
+    /// The link has no room for more commands.
     pub is_held_back: bool,
     next_excuse: Millis,
     clock: Clock,
     pauses: PauseDetector,
-    /// The uploads that wait for memory, as the reactor knows them, and when they are compared again.
+    /// The uploads that wait for memory, as the core knows them, and when they are compared again.
     in_line: Vec<SessionId>,
     next_line_check: Millis,
 }
 
 /// A worker's clients have logged in, and have the rights that are in the topology.
-pub(super) struct NoLogins;
+pub(crate) struct NoLogins;
 
 impl AccessControl for NoLogins {
     fn access<'a>(&'a self, _topology: &'a Topology, _now: Millis) -> impl Access + 'a {
@@ -66,20 +57,22 @@ impl Access for NoLogins {
     }
 }
 
-impl ServedLoop {
-    pub fn new(start: ServingStart, last_consumer: ConsumerId) -> ServedLoop {
+impl HostedLoop {
+    pub fn new(
+        seed: LoopSeed,
+        clock: Clock,
+        limits: LimitsConfig,
+        last_consumer: ConsumerId,
+    ) -> HostedLoop {
         let mut entropy = Entropy::new().expect("the system has given random bytes before");
-        let (clients, draw) = (ServedClients::new(start.limits), move || entropy.draw());
-        let mut event_loop = EventLoop::of_worker(start.seed, clients, NoLogins, draw);
+        let (clients, draw) = (HostedClients::new(limits), move || entropy.draw());
+        let mut event_loop = EventLoop::of_worker(seed, clients, NoLogins, draw);
         event_loop.last_consumer = last_consumer;
-        ServedLoop {
+        HostedLoop {
             event_loop,
-            batches: start.batches,
-            spent_before: 0,
-            is_waiting: false,
             is_held_back: false,
             next_excuse: Millis(0),
-            clock: start.clock,
+            clock,
             pauses: PauseDetector::default(),
             in_line: Vec::new(),
             next_line_check: Millis(0),
@@ -97,12 +90,18 @@ impl ServedLoop {
         event_loop.time_skipped(skipped_ms + paused_ms);
     }
 
-    /// How long the next pass may be put off.
-    pub fn timeout(&self, has_lease: impl Fn() -> bool) -> Option<Duration> {
-        let (event_loop, may_read) = (&self.event_loop, self.may_read());
+    /// Whether the link has something to take.
+    pub fn has_batch(&self) -> bool {
+        !self.event_loop.commands.is_empty() || !self.event_loop.connections.reports.is_empty()
+    }
+
+    /// How long the next pass may be put off, if the link has nothing to take.
+    pub fn timeout(&self, lease: Lease, now: Instant) -> Option<Duration> {
+        let (event_loop, may_read) = (&self.event_loop, !self.is_held_back);
         let clients = &event_loop.connections;
         if clients.has_resumed()
-            || clients.has_output() && has_lease()
+            || !clients.ending.is_empty()
+            || clients.has_output() && lease.holds()
             || may_read && !clients.ready.is_empty()
         {
             return Some(Duration::ZERO);
@@ -111,18 +110,13 @@ impl ServedLoop {
         let left = deadline.map(|at| Duration::from_millis(at.since(event_loop.now)));
         let left = left.map(|it| if may_read { it } else { it.max(RETRY) });
         let retry = (clients.has_output() || event_loop.awaits_decisions()).then_some(RETRY);
-        left.into_iter().chain(retry).min()
+        let closing = (clients.deadline()).map(|at| at.saturating_duration_since(now));
+        [left, retry, closing].into_iter().flatten().min()
     }
 
-    /// While a batch waits for room, it may grow by one share of work.
-    fn may_read(&self) -> bool {
-        !self.is_held_back
-            && (!self.is_waiting || self.event_loop.work().spent() - self.spent_before < SHARE)
-    }
-
-    pub fn receive_events(&mut self, events: ServedEvents, is_awaited: bool) {
+    /// Returns the work that they have cost.
+    pub fn receive_events(&mut self, events: ServedEvents) -> u64 {
         let clients = &mut self.event_loop.connections;
-        clients.is_awaited |= is_awaited;
         for &(session, bytes) in events.expected_output() {
             if let Some(client) = clients.touch(session) {
                 client.counted_bytes += bytes;
@@ -130,7 +124,15 @@ impl ServedLoop {
         }
         let spent = self.event_loop.work().spent();
         self.event_loop.receive_events(events);
-        self.spent_before += self.event_loop.work().spent() - spent;
+        self.event_loop.work().spent() - spent
+    }
+
+    /// A client may write a burst and close at once. Its frames still get their turns.
+    pub fn has_last_input(&mut self, session: SessionId) -> bool {
+        let event_loop = &mut self.event_loop;
+        let waits = event_loop.awaits_turn(session) || event_loop.connections.has_input(session);
+        let client = event_loop.connections.client(session);
+        waits && client.is_some_and(|it| it.connection.pending_close.is_none())
     }
 
     pub fn run_timers(&mut self) {
@@ -140,7 +142,7 @@ impl ServedLoop {
 
     /// Input stays unparsed from the moment that `has_news` is true.
     pub fn read_ready(&mut self, scratch: &mut [u8], has_news: impl Fn() -> bool) {
-        if !self.may_read() {
+        if self.is_held_back {
             return;
         }
         for session in std::mem::take(&mut self.event_loop.connections.ready) {
@@ -151,9 +153,9 @@ impl ServedLoop {
         }
     }
 
-    /// While the reactor takes no batch, the heartbeats of clients stay in their sockets.
+    /// While the link takes no batch, the heartbeats of clients stay in their sockets.
     fn excuse_unread(&mut self) {
-        if self.may_read() || self.event_loop.now < self.next_excuse {
+        if !self.is_held_back || self.event_loop.now < self.next_excuse {
             return;
         }
         let event_loop = &mut self.event_loop;
@@ -183,17 +185,16 @@ impl ServedLoop {
             // TLS has no whole record yet.
             SocketRead::Bytes(count) if count == before => return,
             SocketRead::Bytes(count) => Ok(count),
-            SocketRead::Closed => Err(TrunkFrame::HalfClose),
-            SocketRead::TlsFailed(error) => {
-                Err(TrunkFrame::TlsFailed(error.to_string().into_bytes().into()))
-            }
+            SocketRead::Closed => Err(None),
+            SocketRead::TlsFailed(error) => Err(Some(error)),
         };
         let bytes = match end {
             Ok(count) => in_front.then(|| &scratch[..count]),
-            Err(frame) => {
+            Err(error) => {
                 client.is_input_ended = true;
-                let note = ClientNote::Frame(client.id, frame);
-                return event_loop.connections.note(session, note);
+                let clients = &mut event_loop.connections;
+                error.inspect(|it| clients.set_end_reason(session, &it.to_string()));
+                return clients.ending.push_back((session, SocketEnd::Now));
             }
         };
         if connection.readable {
@@ -214,38 +215,19 @@ impl ServedLoop {
         }
     }
 
-    /// Returns whether the reactor has a new batch.
-    pub fn offer_batch(&mut self) -> bool {
+    /// Lets the front end finish the commands so far. They go on collecting until they are taken.
+    pub fn collect(&mut self) {
         self.event_loop.collect();
         self.note_line();
-        let event_loop = &mut self.event_loop;
-        let has_batch = !event_loop.commands.is_empty() || !event_loop.connections.notes.is_empty();
-        let is_put = has_batch && (self.batches).ask_for_room(event_loop.commands.record_bytes());
-        if is_put {
-            let Ok(_) = event_loop.submit();
-            self.batches.put(ServedBatch {
-                commands: event_loop.engine.take_batches(),
-                notes: std::mem::take(&mut event_loop.connections.notes),
-                now: event_loop.now,
-            });
-        }
-        self.is_waiting = has_batch && !is_put;
-        if !self.is_waiting {
-            self.spent_before = event_loop.work().spent();
-        }
-        self.end_pass();
-        is_put
     }
 
-    /// In place of [`ServedLoop::offer_batch`], for a link that always has room.
     pub fn take_batches(&mut self) -> Vec<CommandBatch> {
-        self.note_line();
         let Ok(_) = self.event_loop.submit();
-        self.end_pass();
         self.event_loop.engine.take_batches()
     }
 
-    fn end_pass(&mut self) {
+    /// Must follow each offer of a batch.
+    pub fn end_batch(&mut self) {
         let event_loop = &mut self.event_loop;
         for session in event_loop.take_released() {
             event_loop.connections.queue_read(session);
@@ -255,7 +237,7 @@ impl ServedLoop {
         }
     }
 
-    /// Tells the reactor whose uploads wait, so that it can find those that are abandoned.
+    /// Tells the core whose uploads wait, so that it can find those that are abandoned.
     fn note_line(&mut self) {
         let event_loop = &mut self.event_loop;
         if event_loop.has_upload_line() && event_loop.now < self.next_line_check {
