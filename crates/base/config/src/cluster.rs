@@ -51,6 +51,9 @@ section! {
         role: ConfiguredRole = ConfiguredRole::Voter;
         /// The nodes elect a new leader when the present one has been silent this long.
         election_timeout_ms: u32 = 1500, range(50..=60_000), unit("milliseconds");
+        /// A node keeps its clients for this long [without contact](../operate/failover.md#a-short-absence) to a
+        /// leader, and the leader keeps their messages. All nodes need the same value.
+        absence_timeout_ms: Option<u32>, range(100..=600_000), unit("milliseconds"), unset("8 election timeouts");
         /// The node listens for the other nodes at this address, by default with the port of `cluster.advertise`.
         listen: Option<ClusterListenAddress>, unset("all addresses");
         /// This many ports after that of `cluster.listen` also take relayed clients. All nodes need the same value.
@@ -118,6 +121,14 @@ impl ClusterConfig {
 
     pub fn election_timeout(&self) -> Duration {
         Duration::from_millis(self.election_timeout_ms.into())
+    }
+
+    /// At least two election timeouts, because an election takes so long.
+    pub fn absence_timeout(&self) -> Duration {
+        let (chosen, election) = (self.absence_timeout_ms, self.election_timeout());
+        chosen.map_or(8 * election, |it| {
+            Duration::from_millis(it.into()).max(2 * election)
+        })
     }
 
     pub fn listen_port(&self) -> u16 {

@@ -11,6 +11,8 @@
 //! Caveats: while it is ahead, new messages have timestamps in the future. Times to live, delays and
 //! retention are points in this time, so a skip brings them closer, like the time between two starts.
 
+use std::cell::Cell;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use broker::id::Millis;
@@ -59,7 +61,7 @@ impl SystemClocks {
         // In this order, a pause in between does not count twice.
         SystemClocks {
             since_1970: since_1970(),
-            monotonic: Instant::now(),
+            monotonic: instant(),
         }
     }
 
@@ -209,13 +211,39 @@ fn whole_ms(time: Duration) -> u64 {
 
 /// The system's time, which can go back. For texts and protocols that show it.
 pub fn since_1970() -> Duration {
+    if let Some(time) = SIMULATED.get() {
+        return time.since_1970;
+    }
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap_or_default()
 }
 
 /// The time since the machine started. Unlike [`Instant`] it includes a suspend, so a lease can rely on it.
 pub fn since_boot() -> Duration {
-    platform::current().since_boot()
+    (SIMULATED.get()).map_or_else(|| platform::current().since_boot(), |it| it.since_boot)
+}
+
+/// Like [`Instant::now`], for code that a simulation runs.
+#[inline]
+pub fn instant() -> Instant {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    (SIMULATED.get()).map_or_else(Instant::now, |it| *ORIGIN + it.since_boot)
+}
+
+/// What the clocks of a simulated machine show.
+#[derive(Clone, Copy, Debug)]
+pub struct SimulatedTime {
+    pub since_boot: Duration,
+    pub since_1970: Duration,
+}
+
+thread_local! {
+    static SIMULATED: Cell<Option<SimulatedTime>> = const { Cell::new(None) };
+}
+
+/// From now on, all functions of this module show this time on this thread.
+pub fn simulate(time: Option<SimulatedTime>) {
+    SIMULATED.set(time);
 }
 
 /// [`since_1970`] in milliseconds.

@@ -8,7 +8,7 @@
 //!   checkpoint if one is due
 //!
 //! For the sockets that workers have, it exchanges a batch with each [trunk](crate::net::trunk) instead. For the
-//! connections that they serve, that batch has commands and events (`served`).
+//! connections that they serve, that batch has commands and events.
 //!
 //! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
 //! lease, it serves no client. Without a lead it still accepts them, for the relay (`routing`).
@@ -28,7 +28,6 @@ mod abandoned;
 mod accepting;
 mod announcing;
 pub(crate) mod background_job;
-mod carrying;
 mod changes;
 mod containment;
 mod dialling;
@@ -39,6 +38,7 @@ pub mod frontend_panics;
 mod grpc;
 mod handshakes;
 mod held_clients;
+mod hosts;
 mod lead;
 mod limits;
 mod lingering;
@@ -47,6 +47,7 @@ mod member;
 mod memory;
 mod openings;
 mod operated;
+mod owning;
 pub(crate) mod pauses;
 mod ports;
 mod proxied;
@@ -54,7 +55,6 @@ mod relayed;
 mod resting;
 mod resuming;
 mod routing;
-mod served;
 mod serving_nodes;
 mod shared_settings;
 mod slave;
@@ -86,12 +86,14 @@ use crate::logs::audit::AuditLog;
 use crate::logs::blocks::BlockLog;
 use crate::logs::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::mailbox::ControlMailbox;
+use crate::net::closing::{CLOSES_MAX, Closing};
 use crate::net::connection::READ_BYTES;
 use crate::net::connection_table::ConnectionTable;
 use crate::net::dialling::Dials;
 use crate::net::discovery::Discovery;
-use crate::net::linger::LingeringSockets;
 use crate::net::listeners::{ClosedPort, Listener, ReservedPort};
+use crate::net::owner::TableOwner;
+use crate::net::served::core::{Gathering, HostReports, Moving};
 use crate::net::tls::ServerTls;
 use crate::net::tls::client::ClientSettings;
 use crate::net::waiting_sockets::WaitingSockets;
@@ -200,10 +202,8 @@ pub(crate) struct Reactor {
     stream_rest: StreamRest,
     /// Space for unread bytes and one read behind them.
     scratch: Vec<u8>,
-    lingering: LingeringSockets,
-    carried: carrying::CarriedState,
     /// Set if this node's AMQP clients can outlast a lead.
-    reattachment: Option<served::Reattachment>,
+    reattachment: Option<hosts::Reattachment>,
     /// The sockets that this turn has closed because their peers have.
     hang_ups: usize,
     pauses: pauses::PauseDetector,
@@ -294,8 +294,6 @@ impl Reactor {
             sync_rest: SyncRest::default(),
             stream_rest: StreamRest::default(),
             scratch: vec![0; 2 * READ_BYTES],
-            lingering: LingeringSockets::default(),
-            carried: carrying::CarriedState::default(),
             reattachment: None,
             hang_ups: 0,
             pauses: pauses::PauseDetector::default(),
@@ -457,7 +455,7 @@ impl Reactor {
         self.flush();
         self.move_connections();
         self.release_held();
-        self.close_ended(sockets::CLOSES_MAX);
+        self.close_ended(CLOSES_MAX);
         self.linger();
         Ok(work)
     }
@@ -475,7 +473,7 @@ impl Reactor {
             self.time_out_handshakes(start);
             self.accept();
             self.flush();
-            self.close_ended(sockets::CLOSES_MAX);
+            self.close_ended(CLOSES_MAX);
             self.linger();
         }
         Ok(TurnWork::default())
@@ -521,6 +519,7 @@ impl Reactor {
     }
 
     fn clients_timeout(&mut self) -> Option<Duration> {
+        let of_hosts = self.hosts_timeout();
         let event_loop = &self.event_loop;
         if event_loop.has_work()
             || event_loop.connections.has_resumed()
@@ -541,7 +540,7 @@ impl Reactor {
             clocked,
             outgoing,
             self.refusal_timeout(),
-            self.hosts_timeout(),
+            of_hosts,
             self.sockets_timeout(),
         ];
         timeouts.into_iter().flatten().min()
@@ -549,7 +548,7 @@ impl Reactor {
 
     fn sockets_timeout(&mut self) -> Option<Duration> {
         if self.event_loop.connections.has_ready() && !self.disk_is_behind()
-            || self.lingering.has_ready()
+            || self.event_loop.connections.lingering.has_ready()
             || self.event_loop.connections.has_portions()
         {
             return Some(Duration::ZERO);
@@ -559,7 +558,7 @@ impl Reactor {
             .connections
             .closing_deadline()
             .into_iter()
-            .chain(self.lingering.deadline())
+            .chain(self.event_loop.connections.lingering.deadline())
             .chain(self.accept_deadline())
             .chain(self.closures.retry_at)
             .chain(self.handshakes.deadline())
@@ -609,15 +608,6 @@ impl Reactor {
             work.messages += self.submit()?;
         }
         Ok(())
-    }
-
-    /// Executes the commands of the clients. Returns the number of stored messages.
-    fn submit(&mut self) -> Result<usize, ServerError> {
-        self.pass_on_connections();
-        let messages = self.event_loop.submit()?;
-        // The next read may find that a client has closed its connection.
-        self.record_changes();
-        Ok(messages.unwrap_or(0))
     }
 
     /// Sends all unsent bytes, and writes the front ends' log lines.

@@ -11,19 +11,17 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Instant;
 
-use mio::Registry;
-use mio::event::Event;
-use mio::net::TcpStream;
-
 use broker::id::{NamespaceId, SessionId};
 use broker::padded_bytes::PaddedBytes;
 use broker::timeline::{ClientDescription, MessageIdentity};
 use config::{LimitsConfig, ListenerName};
+use engine::clock::instant;
 use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
 use crate::logs::client_log::KnownClient;
 use crate::net::grpc_clients::GrpcOrigin;
+use crate::net::socket::{Readiness, Socket, Watcher};
 use crate::net::splices::Splices;
 use crate::net::tls::stream::TlsStream;
 use crate::net::transport::ClientTransport;
@@ -124,7 +122,7 @@ pub struct Connection {
 /// Who has the socket and its TLS, and where the front end runs: see [`crate::net::served`]. On a worker, each
 /// connection is direct.
 pub(crate) enum ConnectionWay {
-    Direct(TcpStream),
+    Direct(Socket),
     /// A worker passes the bytes.
     Carried(Box<CarriedStream>),
     /// A worker runs the front end.
@@ -132,7 +130,7 @@ pub(crate) enum ConnectionWay {
 }
 
 impl ConnectionWay {
-    fn socket(&mut self) -> &mut TcpStream {
+    fn socket(&mut self) -> &mut Socket {
         match self {
             ConnectionWay::Direct(socket) => socket,
             ConnectionWay::Carried(_) | ConnectionWay::Served(_) => panic!("a worker has it"),
@@ -238,8 +236,8 @@ impl Connection {
         }
     }
 
-    pub fn new(session: SessionId, peer: Peer, socket: TcpStream) -> Connection {
-        Connection::with_way(session, peer, ConnectionWay::Direct(socket))
+    pub fn new(session: SessionId, peer: Peer, socket: impl Into<Socket>) -> Connection {
+        Connection::with_way(session, peer, ConnectionWay::Direct(socket.into()))
     }
 
     fn with_way(session: SessionId, peer: Peer, way: ConnectionWay) -> Connection {
@@ -266,7 +264,7 @@ impl Connection {
             namespace: None,
             user: None,
             client: None,
-            opened_at: Instant::now(),
+            opened_at: instant(),
             received_bytes: 0,
             sent_bytes: 0,
             unauthenticated_bytes_max: UNAUTHENTICATED_BYTES_MAX,
@@ -284,45 +282,44 @@ impl Connection {
         }
     }
 
-    pub fn socket_mut(&mut self) -> &mut TcpStream {
+    pub fn socket_mut(&mut self) -> &mut Socket {
         self.way.socket()
     }
 
-    pub fn into_socket(self) -> TcpStream {
+    pub fn into_socket(self) -> Socket {
         match self.way {
             ConnectionWay::Direct(socket) => socket,
             ConnectionWay::Carried(_) | ConnectionWay::Served(_) => panic!("a worker has it"),
         }
     }
 
-    pub(crate) fn leave_poll(&mut self, registry: &Registry) {
+    pub(crate) fn leave_poll(&mut self, watcher: Watcher<'_>) {
         if let ConnectionWay::Direct(socket) = &mut self.way {
-            // Fails only if it is not registered.
-            let _ = registry.deregister(socket);
+            socket.leave_poll(watcher);
         }
     }
 
     /// Lets the system probe the peer whenever it is silent. A host does that by itself.
     pub(crate) fn keep_alive(&self) {
         match &self.way {
-            ConnectionWay::Direct(socket) => crate::net::keep_alive(socket),
+            ConnectionWay::Direct(socket) => socket.keep_alive(),
             ConnectionWay::Carried(carried) => carried.send(TrunkFrame::Probe),
             ConnectionWay::Served(_) => {}
         }
     }
 
     /// A broken socket is readable and writable, so that the next read or write finds the error.
-    pub(crate) fn note_readiness(&mut self, event: &Event) -> PeerNews {
-        let is_hung_up = event.is_error() || event.is_write_closed();
-        let is_closed = event.is_read_closed() || is_hung_up;
+    pub(crate) fn note_readiness(&mut self, event: Readiness) -> PeerNews {
+        let is_hung_up = event.is_error || event.is_write_closed;
+        let is_closed = event.is_read_closed || is_hung_up;
         let news = match is_hung_up {
             true => PeerNews::HungUp,
             false if is_closed && !self.peer_closed => PeerNews::Closed,
             false => PeerNews::None,
         };
         self.peer_closed |= is_closed;
-        self.readable |= event.is_readable() || is_closed;
-        self.writable |= event.is_writable() || is_hung_up;
+        self.readable |= event.is_readable || is_closed;
+        self.writable |= event.is_writable || is_hung_up;
         news
     }
 
@@ -612,8 +609,7 @@ impl Connection {
         if let Some(tls) = &mut self.tls {
             tls.close(self.way.socket());
         }
-        // Fails only if the connection is broken, which needs no handling.
-        let _ = self.way.socket().shutdown(std::net::Shutdown::Write);
+        self.way.socket().shut_down_write();
     }
 
     /// Reads once and discards the bytes. Returns their number; 0 if the peer has closed its side.

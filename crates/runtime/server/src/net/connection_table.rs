@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
+use engine::clock::instant;
 use mio::net::TcpStream;
 
 use broker::id::{Millis, NamespaceId, SessionId};
@@ -27,14 +28,17 @@ use crate::logs::client_log::ClientLog;
 use crate::logs::throttle::network;
 use crate::net::admission::{Entrance, LoginPlaces, hash_wait_bytes};
 use crate::net::advertising::AdvertisingRules;
-use crate::net::connection::Connection;
+use crate::net::connection::{Connection, PeerNews};
 use crate::net::dialling::rules::DialRules;
 use crate::net::grpc_clients::{GrpcOrigin, TlsStream};
+use crate::net::linger::LingeringSockets;
 use crate::net::served::core::Hosts;
+use crate::net::socket::{Readiness, Socket};
 use crate::net::spare_buffers::SpareBuffers;
 use crate::net::transport::ClientTransport;
+use crate::net::trunk::frame::CarriedId;
 use crate::net::trunk::members::MemberTrunks;
-use crate::net::workers::Workers;
+use crate::net::workers::{WorkerReport, Workers};
 use crate::system::fair_queue::displaced;
 pub(crate) use dials::DialOrder;
 use held::HeldConnections;
@@ -73,6 +77,11 @@ pub struct ConnectionTable {
     pub(crate) hosts: Hosts,
     /// The entries whose sessions outlast a lead, and so name no slot.
     reattaching_slots: IdMap<SessionId, ConnectionSlot>,
+    /// Empty between two turns; kept for its memory.
+    pub(crate) worker_reports: Vec<WorkerReport>,
+    /// The connections that outlast this node's lead, until their workers have given the sockets back.
+    pub(crate) releasing: IdMap<CarriedId, Connection>,
+    pub(crate) lingering: LingeringSockets,
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
@@ -154,6 +163,10 @@ impl ConnectionTable {
         }
     }
 
+    pub(crate) fn limits(&self) -> &LimitsConfig {
+        &self.limits
+    }
+
     pub fn count(&self) -> usize {
         self.count
     }
@@ -199,7 +212,7 @@ impl ConnectionTable {
         connection.peer_closed = false;
         connection.became_writable();
         self.grpc_count += 1;
-        let socket = std::mem::replace(connection.socket_mut(), local);
+        let socket = std::mem::replace(connection.socket_mut().tcp()?, local);
         Some((socket, connection.tls.take()))
     }
 
@@ -212,7 +225,7 @@ impl ConnectionTable {
         &mut self,
         peer: Peer,
         entrance: Entrance,
-        socket: TcpStream,
+        socket: impl Into<Socket>,
     ) -> (ConnectionSlot, SessionId) {
         let create = |session, _| Connection::new(session, peer, socket);
         self.insert_with(peer, entrance, create)
@@ -253,7 +266,7 @@ impl ConnectionTable {
     /// A client that has not logged in waits for the server, so it cannot be stalled.
     pub(crate) fn pause_login(&mut self, session: SessionId) {
         if let Some(slot) = self.find(session) {
-            self.places.pause(slot, Instant::now());
+            self.places.pause(slot, instant());
         }
     }
 
@@ -261,14 +274,13 @@ impl ConnectionTable {
     pub(crate) fn await_hash(&mut self, session: SessionId) {
         if let Some(connection) = self.get(session) {
             let bytes = hash_wait_bytes(connection);
-            self.places
-                .await_hash(slot_of(session), bytes, Instant::now());
+            self.places.await_hash(slot_of(session), bytes, instant());
         }
     }
 
     pub(crate) fn resume_login(&mut self, session: SessionId) {
         if let Some(slot) = self.find(session) {
-            self.places.resume(slot, Instant::now());
+            self.places.resume(slot, instant());
         }
     }
 
@@ -356,7 +368,7 @@ impl ConnectionTable {
         if is_counted {
             self.leave_limits(connection.namespace, connection.user.as_ref());
         }
-        self.places.ended(slot, Instant::now());
+        self.places.ended(slot, instant());
         Some(connection)
     }
 
@@ -435,6 +447,25 @@ impl ConnectionTable {
         first: ConnectionSlot,
     ) -> impl Iterator<Item = ConnectionSlot> + use<> {
         (first.0..self.slots.len() as u32).map(ConnectionSlot)
+    }
+
+    /// `false`: the slot has no connection, unless one that lingers.
+    pub(crate) fn note_readiness(&mut self, slot: ConnectionSlot, event: Readiness) -> bool {
+        let Some(connection) = self.at(slot) else {
+            self.lingering.note_readiness(slot);
+            return false;
+        };
+        // Reading must continue even if it was paused, to find the end.
+        let is_hung_up = connection.note_readiness(event) == PeerNews::HungUp;
+        connection.read_paused &= !is_hung_up;
+        if connection.has_output() && (event.is_writable || event.is_write_closed || event.is_error)
+        {
+            self.mark_dirty(slot);
+        }
+        if event.is_readable || event.is_read_closed || event.is_error {
+            self.queue_read(slot);
+        }
+        true
     }
 
     /// Connections with something to read, each once.

@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub(crate) mod advertising;
+pub(crate) mod closing;
 pub(crate) mod connection;
 pub mod connection_table;
 pub(crate) mod dialling;
@@ -9,9 +10,11 @@ pub mod discovery;
 pub mod grpc_clients;
 pub(crate) mod linger;
 pub(crate) mod listeners;
+pub(crate) mod owner;
 pub(crate) mod port_offer;
 pub(crate) mod proxy;
 pub(crate) mod served;
+pub mod socket;
 pub(crate) mod spare_buffers;
 pub(crate) mod splices;
 pub mod tls;
@@ -20,13 +23,3 @@ pub mod trunk;
 pub(crate) mod waiting_sockets;
 pub mod websocket;
 pub(crate) mod workers;
-
-/// A peer is probed when it has been silent for this long.
-const PROBE_AFTER: std::time::Duration = std::time::Duration::from_secs(30);
-
-/// Turns on TCP's keepalive, for a socket that is not read.
-pub(crate) fn keep_alive(socket: &mio::net::TcpStream) {
-    let probe = socket2::TcpKeepalive::new().with_time(PROBE_AFTER);
-    // Fails only for a local or broken socket, whose end needs no probe.
-    let _ = socket2::SockRef::from(socket).set_tcp_keepalive(&probe);
-}

@@ -5,6 +5,7 @@ use std::time::Instant;
 use broker::limits_met::Limit;
 
 use super::Reactor;
+use crate::net::closing::Closing;
 
 const ABANDONED: Limit = Limit::fixed("wait of a blocked publisher that has closed its socket");
 

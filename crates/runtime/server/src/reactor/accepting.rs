@@ -6,8 +6,8 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use mio::Token;
 use mio::net::TcpStream;
-use mio::{Interest, Token};
 
 use broker::id::SessionId;
 use broker::limits_met::{Limit, LimitedParty};
@@ -16,9 +16,12 @@ use gateway::frontend::Peer;
 
 use super::Reactor;
 use crate::net::admission::{Entrance, Vacancy, hash_waits_bytes_max};
+use crate::net::closing::Closing;
 use crate::net::connection::ConnectionStage;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::listeners::Listener;
+use crate::net::owner::TableOwner;
+use crate::net::socket::{Socket, Watcher};
 use crate::net::waiting_sockets;
 use crate::system::socket_buffers;
 
@@ -125,7 +128,8 @@ impl Reactor {
     pub(super) fn used_descriptors(&self) -> usize {
         let relayed = (self.cluster.as_ref()).map_or(0, |it| it.relays.counters.descriptors());
         let [at_hosts, _] = self.event_loop.connections.workers.lingering();
-        let others = self.lingering.len() + at_hosts + self.waiting_count() + relayed;
+        let others =
+            self.event_loop.connections.lingering.len() + at_hosts + self.waiting_count() + relayed;
         self.event_loop.connections.descriptors() + others
     }
 
@@ -301,7 +305,7 @@ impl Reactor {
         peer: Peer,
         entrance: Entrance,
         tls: Option<TlsMode>,
-        socket: TcpStream,
+        socket: impl Into<Socket>,
     ) -> Option<SessionId> {
         let Peer {
             protocol, remote, ..
@@ -309,13 +313,11 @@ impl Reactor {
         let (slot, session) = self.event_loop.connections.insert(peer, entrance, socket);
         let connection = self.event_loop.connections.at(slot)?;
         connection.stage = ConnectionStage::before_tls(tls);
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let token = Token(slot.0 as usize);
-        if let Err(error) = self
-            .poll
-            .registry()
-            .register(connection.socket_mut(), token, both)
-        {
+        let (watcher, token) = (
+            Watcher::System(self.poll.registry()),
+            Token(slot.0 as usize),
+        );
+        if let Err(error) = connection.socket_mut().watch(watcher, token) {
             tracing::error!(%remote, "connection closed: the system cannot watch it: {error}");
             self.event_loop.connections.remove(slot);
             return None;

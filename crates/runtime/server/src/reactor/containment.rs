@@ -23,6 +23,7 @@ use gateway::internal_event::RecordReaders;
 use super::Reactor;
 use super::lead::LeadPhase;
 use crate::error::ServerError;
+use crate::net::closing::Closing;
 use crate::net::connection::{Connection, READ_BYTES};
 use crate::net::workers::WorkerPanic;
 use crate::reactor::frontend_panics::{CAUSED_A_PANIC, PanicCause, PanickingClient};

@@ -14,7 +14,9 @@ use gateway::frontend::Peer;
 
 use super::Reactor;
 use crate::net::admission::Entrance;
+use crate::net::closing::Closing;
 use crate::net::grpc_clients::{GRPC_UPGRADE, GrpcClient, GrpcMemory};
+use crate::net::socket::Watcher;
 
 /// The first bytes of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -50,14 +52,14 @@ impl Reactor {
         {
             return None;
         }
-        let socket = old.socket_mut().as_fd().try_clone_to_owned().ok()?;
+        let socket = old.socket_mut().tcp()?.as_fd().try_clone_to_owned().ok()?;
         let mut socket = TcpStream::from_std(socket.into());
         socket.write_all(&[GRPC_UPGRADE]).ok()?;
         let entrance = old.listener.map_or(Entrance::Inside, Entrance::Listener);
         let new = self.add_connection(peer, entrance, Some(tls), socket)?;
         // Without the shutdown of an ordinary close, which would end both.
         let mut old = self.event_loop.connections.remove(slot)?;
-        let _ = self.poll.registry().deregister(old.socket_mut());
+        old.leave_poll(Watcher::System(self.poll.registry()));
         self.notify_closed(&old);
         if let Some(connection) = self.event_loop.connections.of(new) {
             // The TLS settings stay those of the broker's port.

@@ -14,9 +14,10 @@ use gateway::frontends::Frontends;
 use super::Reactor;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, NodeRole};
-use crate::net::connection::Connection;
+use crate::net::closing::Closing;
 use crate::net::dialling::Dials;
-use crate::net::trunk::members::MemberTrunks;
+use crate::net::served::core::Gathering;
+use crate::net::socket::Watcher;
 use crate::nodes::cluster_node::own_data;
 use crate::nodes::shared_settings::SharedValues;
 use crate::parts::{CreateFrontends, CreateTracker, FindWebSocket, FrontendSetup};
@@ -280,8 +281,7 @@ impl Reactor {
         }
         self.event_loop.connections.workers.end_queues();
         let mut replays = self.interrupt_own_clients();
-        let (mut resumed, has_lost_lease) =
-            (Vec::new(), self.event_loop.connections.has_lost_lease());
+        let mut resumed = Vec::new();
         for mut connection in self.event_loop.connections.take_all() {
             if connection.session.worker().is_some() {
                 continue;
@@ -291,41 +291,26 @@ impl Reactor {
             }
             self.event_loop.connections.log_disconnected(&connection);
             self.event_loop.access.forget_login(connection.session);
-            connection.leave_poll(self.poll.registry());
+            connection.leave_poll(Watcher::System(self.poll.registry()));
             match replays.remove(&connection.session) {
                 Some(replay) => {
                     connection.put_before_unread(replay);
                     match connection.ask_for_socket() {
-                        Some(id) => _ = self.carried.releasing.insert(id, connection),
+                        Some(id) => {
+                            _ = self.event_loop.connections.releasing.insert(id, connection)
+                        }
                         None => resumed.push(connection),
                     }
                 }
-                None => self.close_with_lead(connection, has_lost_lease),
+                None => self.close_with_lead(connection),
             }
         }
-        while let Some((slot, connection)) = self.lingering.take_oldest() {
-            self.close_with_lead(connection, has_lost_lease);
-            self.event_loop.connections.free(slot);
-        }
-        // With the lease, a trunk still sends its last frames, and its member closes it.
-        if has_lost_lease {
-            self.event_loop.connections.trunks = MemberTrunks::default();
-        }
-        // Before the workers learn that no lease is needed any more.
-        self.event_loop.connections.post_batches();
+        self.end_trunks_with_lead();
         self.dials = Dials::default();
         self.event_loop.connections.drop_dials();
         self.event_loop.begin_lead(Frontends::default());
         self.join_multicast_groups();
         self.mailbox.set_role(NodeRole::Follows { leader: None });
         resumed.into_iter().for_each(|it| self.hold_again(it));
-    }
-
-    fn close_with_lead(&mut self, mut connection: Connection, has_lost_lease: bool) {
-        if has_lost_lease {
-            connection.abort();
-        }
-        connection.leave_poll(self.poll.registry());
-        connection.finish_close(&mut self.scratch);
     }
 }

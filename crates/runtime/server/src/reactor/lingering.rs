@@ -5,41 +5,15 @@ use std::time::{Duration, Instant};
 
 use super::{Reactor, SHUTDOWN_GRACE, SHUTDOWN_QUIET};
 use crate::error::ServerError;
-use crate::net::connection::Connection;
-use crate::net::connection_table::ConnectionSlot;
-use crate::net::linger::WriteSide;
+use crate::net::closing::Closing;
 
 impl Reactor {
-    /// Ends the session of a connection, and keeps the socket until the peer has closed its side.
-    pub(super) fn start_lingering(&mut self, slot: ConnectionSlot, our_side: WriteSide) {
-        let Some(mut connection) = self.event_loop.connections.take(slot) else {
-            return;
-        };
-        connection.listener_place = None;
-        self.notify_closed(&connection);
-        let now = Instant::now();
-        self.lingering.insert(slot, connection, our_side, now);
-    }
-
-    /// Continues with the ready sockets, and closes those that are finished or timed out.
-    pub(super) fn linger(&mut self) {
-        if self.event_loop.connections.has_lost_lease() {
-            return;
-        }
-        for (slot, connection) in self.lingering.work(Instant::now(), &mut self.scratch) {
-            self.release(slot, connection);
-        }
-        let connections = &mut self.event_loop.connections;
-        let [_, at_hosts] = connections.workers.lingering();
-        (connections.output).set_lingering(self.lingering.unsent_bytes() + at_hosts);
-    }
-
     /// Lingering sockets count as connections, but are closed when a new connection needs their
     /// place. So are the unauthenticated connections of a network that has more of them.
     pub(super) fn has_room_for_a_connection(&mut self, remote: SocketAddr) -> bool {
         let connections = &self.event_loop.connections;
         // The leader counts relayed clients for its own limit.
-        let is_below_limit = connections.count() + self.lingering.len()
+        let is_below_limit = connections.count() + self.event_loop.connections.lingering.len()
             < connections.connections_max(&self.lead.config.limits);
         let has_descriptor = self.used_descriptors() < connections.descriptors_max();
         is_below_limit && has_descriptor
@@ -55,15 +29,6 @@ impl Reactor {
         displaced.map(|slot| self.remove_connection(slot)).is_some()
     }
 
-    /// Closes the socket that lingers longest. `false`: there was none.
-    pub(super) fn release_oldest(&mut self) -> bool {
-        let Some((slot, connection)) = self.lingering.take_oldest() else {
-            return false;
-        };
-        self.release(slot, connection);
-        true
-    }
-
     /// At shutdown, gives peers that are still sending a short time to finish.
     pub(super) fn linger_before_stop(&mut self) -> Result<(), ServerError> {
         let limit = Instant::now() + SHUTDOWN_GRACE;
@@ -71,27 +36,25 @@ impl Reactor {
             self.linger();
             let now = Instant::now();
             let [at_hosts, unsent_at_hosts] = self.event_loop.connections.workers.lingering();
-            if self.lingering.len() + at_hosts == 0 || now >= limit {
+            if self.event_loop.connections.lingering.len() + at_hosts == 0 || now >= limit {
                 break;
             }
-            let wait = match self.lingering.has_ready() {
+            let wait = match self.event_loop.connections.lingering.has_ready() {
                 true => Duration::ZERO,
                 false => SHUTDOWN_QUIET.min(limit - now),
             };
             self.poll(Some(wait))?;
-            let is_quiet = self.events.is_empty() && !self.lingering.has_ready();
-            if is_quiet && !self.lingering.has_unsent() && unsent_at_hosts == 0 {
+            let is_quiet =
+                self.events.is_empty() && !self.event_loop.connections.lingering.has_ready();
+            if is_quiet
+                && !self.event_loop.connections.lingering.has_unsent()
+                && unsent_at_hosts == 0
+            {
                 break;
             }
             self.note_readiness();
         }
         while self.release_oldest() {}
         Ok(())
-    }
-
-    fn release(&mut self, slot: ConnectionSlot, mut connection: Connection) {
-        connection.leave_poll(self.poll.registry());
-        connection.finish_close(&mut self.scratch);
-        self.event_loop.connections.free(slot);
     }
 }

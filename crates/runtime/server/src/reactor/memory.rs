@@ -1,6 +1,7 @@
 //! Gives the [account of memory](broker::memory) its limit and the measurements.
 
 use super::Reactor;
+use crate::net::owner::TableOwner;
 use crate::system::usage::request_trim;
 
 impl Reactor {

@@ -2,22 +2,24 @@
 //! link of its own.
 
 use broker::id::SessionId;
-use gateway::frontend::{Connections, Peer};
+use gateway::frontend::Peer;
 use links::{LinkErrorKind, LinkIdentity, RelayOffer};
 
 use super::Reactor;
 use super::held_clients::LEADER_IS_FULL;
 use crate::net::admission::{Entrance, Vacancy};
+use crate::net::closing::Closing;
 use crate::net::connection::{Connection, ConnectionStage};
 use crate::net::connection_table::ConnectionSlot;
+use crate::net::socket::Watcher;
 use crate::net::tls::stream::TlsStream;
 use crate::net::trunk::end::TrunkEnd;
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
+use crate::net::trunk::receiving::IS_SILENT;
 use crate::nodes::relay::RelayOrigin;
 use crate::nodes::relay::header::RelayHeader;
 
 const DOES_NOT_LEAD: &str = "this node does not lead";
-const IS_SILENT: &str = "the node that relays it is silent";
 
 impl Reactor {
     /// Whether this node leads or is about to, and does not hand over.
@@ -56,7 +58,7 @@ impl Reactor {
             return offer.refuse(LinkErrorKind::Busy, "this node has too many trunks");
         }
         if let Ok(link) = offer.accept()
-            && let Err(error) = trunks.add(from, link, self.poll.registry())
+            && let Err(error) = trunks.add(from, link.into(), Watcher::System(self.poll.registry()))
         {
             tracing::error!("a trunk is closed: the system cannot watch it: {error}");
         }
@@ -171,34 +173,17 @@ impl Reactor {
         }
     }
 
-    /// If a connection ends before its client has left, its member has failed. That must delete no durable auto-delete
-    /// queue and count no failed delivery.
-    pub(super) fn dismiss_if_relay_failed(&mut self, closed: &Connection) {
-        if closed.is_cut() && closed.stage.is_open() {
-            (self.event_loop).dismiss(closed.session, "the node that relays it has failed");
-        }
-    }
-
     /// Their messages and exclusive queues must not wait for a heartbeat, which a client may have turned off.
     pub(super) fn drop_clients_of_silent_members(&mut self) {
         while let Some(member) = self.cluster.as_mut().and_then(|it| it.take_silent_relay()) {
             for slot in self.clients_of(Some(member)) {
-                if let Some(session) = self.blame_silence(slot) {
+                if let Some(session) = self.event_loop.connections.blame_silence(slot) {
                     self.event_loop.dismiss(session, IS_SILENT);
                 }
                 self.remove_connection(slot);
             }
+            self.event_loop.connections.end_trunks_of(member);
         }
-    }
-
-    /// Returns the session if a front end knows it.
-    pub(super) fn blame_silence(&mut self, slot: ConnectionSlot) -> Option<SessionId> {
-        let connections = &mut self.event_loop.connections;
-        let (session, is_open) = connections
-            .at(slot)
-            .map(|it| (it.session, it.stage.is_open()))?;
-        connections.set_end_reason(session, IS_SILENT);
-        is_open.then_some(session)
     }
 
     pub(super) fn clients_of(&mut self, member: Option<u64>) -> Vec<ConnectionSlot> {

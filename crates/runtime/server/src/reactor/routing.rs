@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
 use config::TransportOpening;
+use engine::clock::since_boot;
 use gateway::frontend::{Connections, Protocol};
 use gateway::resume::Interruption;
 use links::{LinkError, RelayLink};
@@ -18,8 +19,11 @@ use super::held_clients::HeldClients;
 use super::lead::LeadPhase;
 use super::{Reactor, SHUTDOWN_GRACE};
 use crate::error::ServerError;
-use crate::net::workers::{FollowedLead, LeaderWay, ResumeTracking};
+use crate::net::closing::Closing;
+use crate::net::socket::Watcher;
+use crate::net::workers::{LeaderWay, ResumeTracking};
 use crate::nodes::cluster_node::{RelayProspect, RelayTarget};
+use crate::nodes::relay::FollowedLead;
 use crate::nodes::relay::header::RelayHeader;
 
 /// For how many T the ports stay open without a leader.
@@ -49,8 +53,7 @@ enum ClientRoute {
 #[derive(Default)]
 pub(super) struct ClientRouting {
     route: ClientRoute,
-    /// Its leader is silent, and no election has begun. The trunks stay, so that a pause costs no served client.
-    doubted: Option<RelayTarget>,
+    followed: FollowedLead,
     held: HeldClients,
     /// The client for whose sake a trunk is being dialled, and the number of its worker.
     trunk_dial: Option<(SessionId, usize)>,
@@ -116,8 +119,10 @@ impl Reactor {
         self.closures.is_without_lead = route == ClientRoute::Closed;
         self.closures.is_holding = matches!(route, ClientRoute::Held { .. });
         let before = std::mem::replace(&mut routing.route, route);
-        if let ClientRoute::Relayed(target) = before
-            && before != route
+        let term = (self.event_loop.engine.replica()).map_or(0, |it| it.term().0);
+        let prospect = prospect.filter(|_| self.replication.is_none());
+        if let Some(since) =
+            (routing.followed).update(prospect, term, cluster.timeouts(), since_boot())
         {
             let clients = cluster.relays.counters.connections();
             if clients > 0 {
@@ -126,34 +131,14 @@ impl Reactor {
                     "the leader is lost: all relayed clients are disconnected, except those of RocketMQ"
                 );
             }
-            self.cancel_dials();
-            self.routing.doubted = Some(target);
-            if self.may_go_on(target) {
-                let workers = &mut self.event_loop.connections.workers;
-                workers.follow_lead(FollowedLead::Doubted);
-            }
+            self.event_loop.connections.workers.end_lead(since);
         }
-        self.end_doubt();
+        if matches!(before, ClientRoute::Relayed(_)) && before != route {
+            self.cancel_dials();
+        }
         if route == ClientRoute::Closed && before != route {
             self.disconnect_clients(None, "this node has no leader");
             self.routing.held.take_all();
-        }
-    }
-
-    fn may_go_on(&self, lead: RelayTarget) -> bool {
-        self.reattachment.is_some()
-            && matches!(self.routing.route, ClientRoute::Held { .. })
-            && (self.event_loop.engine.replica()).is_some_and(|it| it.term().0 == lead.term)
-    }
-
-    fn end_doubt(&mut self) {
-        if let Some(lead) = self.routing.doubted.filter(|it| !self.may_go_on(*it)) {
-            self.routing.doubted = None;
-            let workers = &mut self.event_loop.connections.workers;
-            workers.follow_lead(match self.routing.route == ClientRoute::Relayed(lead) {
-                true => FollowedLead::Back,
-                false => FollowedLead::Ended,
-            });
         }
     }
 
@@ -293,7 +278,7 @@ impl Reactor {
         match (link, trunk_dial, self.routing.route, &self.cluster) {
             (Ok(link), Some((_, worker)), ClientRoute::Relayed(target), Some(cluster)) => {
                 let workers = &mut self.event_loop.connections.workers;
-                workers.add_trunk(worker, link, cluster.election_timeout());
+                workers.add_trunk(worker, (*link).into(), cluster.timeouts());
                 if session != FOR_WORKER {
                     return self.ask_leader(target, session);
                 }
@@ -342,7 +327,7 @@ impl Reactor {
         }) else {
             return connections.workers.withdraw(way);
         };
-        client.leave_poll(self.poll.registry());
+        client.leave_poll(Watcher::System(self.poll.registry()));
         let is_plain = client.transport.opening == TransportOpening::Nothing;
         let tracker = (self.lead.create_tracker)(client.peer.protocol).filter(|_| is_plain);
         let patience = PATIENCE_TIMEOUTS * cluster.election_timeout();

@@ -1,28 +1,22 @@
 //! Reads and closes the reactor's sockets.
 
-use std::time::Instant;
-
-use broker::command_batch::Command;
 use broker::id::SessionId;
 use broker::limits_met::Limit;
-use broker::work::{TURN, cost};
-use gateway::dial::is_bridge_session;
 use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Connections, Peer};
 
 use super::{
     DISCOVERY, INLINE_WORKER, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TRUNKS, TurnWork, WAKER,
 };
-use crate::net::connection::{Connection, ConnectionStage, SocketRead};
+use crate::net::closing::{CLOSES_MAX, Closing};
+use crate::net::connection::{ConnectionStage, SocketRead};
 use crate::net::connection_table::ConnectionSlot;
-use crate::net::linger::WriteSide;
+use crate::net::owner::TableOwner;
+use crate::net::trunk::receiving::TrunkInput;
 
 /// Limit of bytes that all unauthenticated peers together have sent in large frames. This allows
 /// four of the largest frames of RocketMQ, whose producers send a signed message first.
 const LARGE_FRAMES_BYTES_MAX: usize = 64 << 20;
-
-/// The sockets that one turn closes because their peers have, and again those that it closes for the front ends.
-pub(super) const CLOSES_MAX: usize = (TURN / cost::CLOSE) as usize;
 
 impl Reactor {
     pub(super) fn note_readiness(&mut self) {
@@ -44,7 +38,10 @@ impl Reactor {
                 continue;
             }
             if TRUNKS.contains(&token.0) {
-                self.event_loop.connections.trunks.note_readiness(event);
+                self.event_loop
+                    .connections
+                    .trunks
+                    .note_readiness(event.into());
                 continue;
             }
             if self.cluster.as_mut().is_some_and(|node| node.ready(event)) {
@@ -57,29 +54,8 @@ impl Reactor {
                 continue;
             }
             let slot = ConnectionSlot(token.0 as u32);
-            let Some(connection) = self.event_loop.connections.at(slot) else {
-                self.lingering.note_readiness(slot);
+            if !(self.event_loop.connections).note_readiness(slot, event.into()) {
                 self.dials.note_readiness(slot);
-                continue;
-            };
-            // A broken socket is reported as readable and writable, so that the next read or write
-            // finds the error.
-            let can_read = event.is_readable() || event.is_read_closed() || event.is_error();
-            if can_read {
-                connection.readable = true;
-                connection.peer_closed |= event.is_read_closed() || event.is_error();
-                // Reading from a closed connection must continue even if it was paused, to find its
-                // end.
-                connection.read_paused &= !event.is_error() && !event.is_write_closed();
-            }
-            if event.is_writable() || event.is_write_closed() || event.is_error() {
-                connection.became_writable();
-                if connection.has_output() {
-                    self.event_loop.connections.mark_dirty(slot);
-                }
-            }
-            if can_read {
-                self.event_loop.connections.queue_read(slot);
             }
         }
         self.receive_batches();
@@ -138,14 +114,6 @@ impl Reactor {
                 self.event_loop.connections.queue_read(slot);
             }
         }
-    }
-
-    /// Whether too many bytes wait for the disk. Then no connection is read from. The store wakes
-    /// the reactor when it has caught up.
-    pub(super) fn disk_is_behind(&self) -> bool {
-        self.event_loop
-            .engine
-            .is_disk_behind(self.lead.config.limits.unsynced_bytes)
     }
 
     /// Reads once from a connection and passes the bytes to its front end. Returns the number of
@@ -327,91 +295,6 @@ impl Reactor {
             None => {
                 self.hang_ups += 1;
                 self.remove_connection(slot);
-            }
-        }
-    }
-
-    /// Closes the connections that were asked to close and are ready for it, at most `count_max`.
-    pub(super) fn close_ended(&mut self, count_max: usize) {
-        let ending = self.event_loop.connections.take_closing();
-        if ending.is_empty() {
-            return;
-        }
-        let now = Instant::now();
-        let count_min = self.event_loop.connections.count().checked_sub(count_max);
-        for session in ending {
-            if Some(self.event_loop.connections.count()) <= count_min {
-                // The next turn must follow at once.
-                self.event_loop.must_advance = true;
-                self.event_loop.connections.keep_closing(session);
-                continue;
-            }
-            let Some(slot) = self.event_loop.connections.find(session) else {
-                continue;
-            };
-            let awaits_turn = self.event_loop.awaits_turn(session);
-            let Some(connection) = self.event_loop.connections.at(slot) else {
-                continue;
-            };
-            let Some(ending) = connection.pending_close else {
-                continue;
-            };
-            connection.await_written(&self.lead.config.limits);
-            let has_input = awaits_turn
-                || now < ending.deadline && connection.expects_input(&self.lead.config.limits);
-            let is_over = connection.unsent() == 0 && ending.peer_closed || ending.deadline <= now;
-            match ending.closing {
-                // Its host has the socket, and closes it.
-                _ if connection.is_served() => self.remove_connection(slot),
-                // A client may write a burst and close at once. Its frames still get their turns.
-                CloseMode::Now if ending.peer_closed && has_input => {
-                    if !std::mem::replace(&mut connection.delivery_paused, true) {
-                        self.event_loop.commands.push(session, Command::Pause);
-                    }
-                    self.event_loop.connections.keep_closing(session);
-                }
-                CloseMode::Now => self.remove_connection(slot),
-                CloseMode::AfterFlush => self.start_lingering(slot, WriteSide::ClosesAfterFlush),
-                CloseMode::AwaitPeer => self.start_lingering(slot, WriteSide::WaitsForPeer),
-                CloseMode::Grace { .. } if is_over => self.remove_connection(slot),
-                CloseMode::Grace { .. } => self.event_loop.connections.keep_closing(session),
-            }
-        }
-    }
-
-    /// Closes a connection at once and informs its front end.
-    pub(super) fn remove_connection(&mut self, slot: ConnectionSlot) {
-        let Some(mut connection) = self.event_loop.connections.remove(slot) else {
-            return;
-        };
-        connection.leave_poll(self.poll.registry());
-        connection.finish_close(&mut self.scratch);
-        self.dismiss_if_relay_failed(&connection);
-        self.notify_closed(&connection);
-    }
-
-    /// Informs the front end. Must be called once per connection.
-    pub(super) fn notify_closed(&mut self, connection: &Connection) {
-        let (session, remote) = (connection.session, connection.peer.remote);
-        tracing::debug!(%remote, session = session.0, "connection closed");
-        self.event_loop.connections.log_disconnected(connection);
-        self.event_loop.access.forget_login(session);
-        self.audit.client_closed(connection);
-        if let Some(origin) = &connection.dialled {
-            let reason = origin.loss_reason.clone();
-            self.event_loop.connections.last_loss = reason.map(|reason| (session, reason));
-            // The front end may write to other connections, and this turn has flushed already.
-            self.event_loop.must_advance = true;
-        }
-        if connection.stage.is_open() {
-            self.containment.closed(connection);
-            if !is_bridge_session(session) {
-                let recorder = self.event_loop.engine.recorder();
-                recorder.describe_client(session, || connection.description());
-            }
-            match connection.entry() {
-                Some(entry) => self.entry_closed(entry.host, session),
-                None => self.event_loop.closed(session),
             }
         }
     }

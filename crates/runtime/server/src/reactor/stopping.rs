@@ -10,6 +10,7 @@ use gateway::resume::Interruption;
 use super::Reactor;
 use super::lead::LeadPhase;
 use crate::error::ServerError;
+use crate::net::closing::Closing;
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::dialling::Dials;

@@ -31,12 +31,13 @@ impl ConnectionTable {
         slot: ConnectionSlot,
         frame: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
-        if let Some(connection) = self.at(slot) {
-            if connection.receive(frame)? {
-                self.mark_dirty(slot);
-            }
-            self.queue_read(slot);
+        let Some(connection) = self.at(slot) else {
+            return self.lingering.receive(slot, frame);
+        };
+        if connection.receive(frame)? {
+            self.mark_dirty(slot);
         }
+        self.queue_read(slot);
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use broker::event::{Event, Records};
 use broker::id::{NamespaceId, SessionId};
+use engine::clock::instant;
 use gateway::output_budget::FREE_OUTPUT_BYTES;
 use gateway::served::{CoreView, WorkerReach};
 use reattach::TrunkId;
@@ -55,7 +56,7 @@ impl ConnectionTable {
         if !connection.is_moving {
             return false;
         }
-        self.moving.push((session, Instant::now()));
+        self.moving.push((session, instant()));
         true
     }
 

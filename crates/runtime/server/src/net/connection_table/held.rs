@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
+use engine::clock::instant;
 use gateway::frontend::{CloseMode, Connections};
 
 use super::{ConnectionSlot, ConnectionTable};
@@ -68,7 +69,7 @@ impl ConnectionTable {
 
     /// When [`ConnectionTable::sweep_held`] has work, if any connection is held.
     pub fn next_held_sweep(&self) -> Instant {
-        self.held.due.unwrap_or_else(Instant::now)
+        self.held.due.unwrap_or_else(instant)
     }
 
     /// One step of a sweep. `uploads` are the connections that wait for memory, which no front end has paused.

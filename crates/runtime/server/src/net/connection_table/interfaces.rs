@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use broker::command_batch::CommandBatch;
 use broker::event::{Event, Records};
@@ -10,6 +10,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use broker::timeline::ClientDescription;
+use engine::clock::instant;
 use gateway::access::User;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
@@ -261,7 +262,7 @@ impl Connections for ConnectionTable {
             CloseMode::Now | CloseMode::AfterFlush | CloseMode::AwaitPeer => Duration::ZERO,
             CloseMode::Grace { limit_ms } => Duration::from_millis(limit_ms).min(GRACE_MAX),
         };
-        let limit = Instant::now() + grace;
+        let limit = instant() + grace;
         match &mut connection.pending_close {
             // A second call may change the mode but never extends the deadline.
             Some(pending_close) => {

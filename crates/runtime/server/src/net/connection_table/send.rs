@@ -1,10 +1,10 @@
 //! Writes to the sockets. While a socket is full, deliveries to its session are paused. What the sockets do not take
 //! counts for the [bound of all connections](gateway::output_budget).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use broker::command_batch::{Command, CommandBatch};
-use engine::clock::since_boot;
+use engine::clock::{instant, since_boot};
 use gateway::frontend::{CloseMode, Connections};
 use gateway::output_budget::FREE_OUTPUT_BYTES;
 
@@ -115,7 +115,7 @@ impl ConnectionTable {
             if let Some(ending) = self.at(slot).and_then(|it| it.pending_close.as_mut()) {
                 ending.peer_closed = true;
                 if is_carried {
-                    ending.deadline = Instant::now() + LAST_INPUT_WAIT;
+                    ending.deadline = instant() + LAST_INPUT_WAIT;
                 }
             }
             return;

@@ -1,24 +1,24 @@
 //! The link of a trunk between two nodes, as either of them reads and writes it.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
+use engine::clock::instant;
 use links::RelayLink;
-use mio::event::Event;
-use mio::net::TcpStream;
-use mio::{Interest, Registry, Token};
+use mio::Token;
 
 use super::BATCH_BYTES_MAX;
 use super::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame};
 use crate::net::connection::READ_BYTES;
-use crate::net::tls::stream::TlsStream;
+use crate::net::socket::{Readiness, Socket, Watcher};
+use crate::net::tls::stream::{TlsRead, TlsStream};
 
 /// With each call of [`TrunkLink::read`].
 const READS_MAX: usize = 4;
 
 pub(crate) struct TrunkLink {
-    socket: TcpStream,
-    tls: TlsStream,
+    socket: Socket,
+    tls: Option<TlsStream>,
     /// The start of a frame.
     unread: Vec<u8>,
     /// Readiness is edge-triggered: it is reported once.
@@ -27,6 +27,7 @@ pub(crate) struct TrunkLink {
     /// The end may follow the last bytes without another event.
     is_ending: bool,
     heard_at: Instant,
+    is_silent: bool,
 }
 
 /// Why a trunk ends.
@@ -40,26 +41,42 @@ pub(crate) enum TrunkLoss {
     Damaged(#[from] DamagedTrunkFrame),
 }
 
+impl From<RelayLink> for TrunkLink {
+    fn from(link: RelayLink) -> TrunkLink {
+        TrunkLink::new(link.socket.into(), Some(TlsStream::of_link(link.session)))
+    }
+}
+
 impl TrunkLink {
-    pub fn new(mut link: RelayLink, registry: &Registry, token: Token) -> io::Result<TrunkLink> {
-        let both = Interest::READABLE | Interest::WRITABLE;
-        registry.register(&mut link.socket, token, both)?;
-        Ok(TrunkLink {
-            socket: link.socket,
-            tls: TlsStream::of_link(link.session),
+    /// Only a simulation has no TLS.
+    pub fn new(socket: Socket, tls: Option<TlsStream>) -> TrunkLink {
+        TrunkLink {
+            socket,
+            tls,
             unread: Vec::new(),
             // TLS may have bytes without an event.
             readable: true,
             writable: true,
             is_ending: false,
-            heard_at: Instant::now(),
-        })
+            heard_at: instant(),
+            is_silent: false,
+        }
     }
 
-    pub fn note_readiness(&mut self, event: &Event) {
-        self.is_ending |= event.is_read_closed() || event.is_error();
-        self.readable |= event.is_readable() || self.is_ending;
-        self.writable |= event.is_writable();
+    pub fn watch(&mut self, watcher: Watcher<'_>, token: Token) -> io::Result<()> {
+        self.socket.watch(watcher, token)
+    }
+
+    /// True once for each silence of this length.
+    pub fn has_fallen_silent(&mut self, length: Duration) -> bool {
+        let is_silent = instant() >= self.heard_at + length;
+        !std::mem::replace(&mut self.is_silent, is_silent) && is_silent
+    }
+
+    pub fn note_readiness(&mut self, event: Readiness) {
+        self.is_ending |= event.is_read_closed || event.is_error;
+        self.readable |= event.is_readable || self.is_ending;
+        self.writable |= event.is_writable;
     }
 
     pub fn is_readable(&self) -> bool {
@@ -82,7 +99,7 @@ impl TrunkLink {
         silence_max: Duration,
         mut take: impl FnMut(CarriedId, TrunkFrame<'_>) -> Result<(), DamagedTrunkFrame>,
     ) -> Result<(), TrunkLoss> {
-        let now = Instant::now();
+        let now = instant();
         // A stall of this node is no silence of the other.
         self.readable |= now >= self.heard_at + silence_max;
         for _ in 0..READS_MAX {
@@ -92,7 +109,15 @@ impl TrunkLink {
             let front = self.unread.len();
             scratch[..front].copy_from_slice(&self.unread);
             let (plaintext, records) = scratch[front..].split_at_mut(READ_BYTES);
-            let read = match self.tls.read(&mut self.socket, plaintext, records) {
+            let read = match &mut self.tls {
+                Some(tls) => tls.read(&mut self.socket, plaintext, records),
+                None => self.socket.read(plaintext).map(|count| TlsRead {
+                    received: count,
+                    plaintext: count,
+                    has_more: count == READ_BYTES,
+                }),
+            };
+            let read = match read {
                 Ok(read) if read.is_end() => return Err(TrunkLoss::Closed),
                 Ok(read) => read,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
@@ -118,10 +143,15 @@ impl TrunkLink {
 
     /// Removes from `out` what the socket takes. After a failure, a read finds the end behind what has arrived.
     pub fn write(&mut self, out: &mut Vec<u8>) {
-        if !self.writable || out.is_empty() && !self.tls.has_unsent() {
+        if !self.writable || out.is_empty() && !self.tls.as_ref().is_some_and(TlsStream::has_unsent)
+        {
             return;
         }
-        match self.tls.write(&mut self.socket, out) {
+        let written = match &mut self.tls {
+            Some(tls) => tls.write(&mut self.socket, out),
+            None => self.socket.write(out),
+        };
+        match written {
             Ok(written) => {
                 out.drain(..written);
                 self.writable = out.is_empty();

@@ -3,13 +3,13 @@
 use std::io;
 use std::ops::Range;
 
-use links::{LinkIdentity, RelayLink};
-use mio::event::Event;
-use mio::{Registry, Token};
+use links::LinkIdentity;
+use mio::Token;
 
 use super::end::{TrunkBatch, TrunkEnd};
 use super::link::TrunkLink;
 use crate::net::connection_table::ConnectionSlot;
+use crate::net::socket::{Readiness, Watcher};
 use crate::reactor::TRUNKS;
 
 #[derive(Default)]
@@ -42,12 +42,12 @@ impl MemberTrunks {
     pub fn add(
         &mut self,
         from: LinkIdentity,
-        link: RelayLink,
-        registry: &Registry,
+        mut link: TrunkLink,
+        watcher: Watcher<'_>,
     ) -> io::Result<()> {
         let free = self.trunks.iter().position(Option::is_none);
         let number = free.unwrap_or(self.trunks.len());
-        let link = TrunkLink::new(link, registry, Token(TRUNKS.start + number))?;
+        link.watch(watcher, Token(TRUNKS.start + number))?;
         let end = TrunkEnd::new(TrunkBatch::Bytes(Vec::new()));
         self.put(number, MemberTrunk { from, link, end });
         Ok(())
@@ -66,8 +66,8 @@ impl MemberTrunks {
         self.trunks[number] = Some(trunk);
     }
 
-    pub fn note_readiness(&mut self, event: &Event) {
-        if let Some(Some(trunk)) = self.trunks.get_mut(event.token().0 - TRUNKS.start) {
+    pub fn note_readiness(&mut self, event: Readiness) {
+        if let Some(Some(trunk)) = self.trunks.get_mut(event.token.0 - TRUNKS.start) {
             trunk.link.note_readiness(event);
         }
     }

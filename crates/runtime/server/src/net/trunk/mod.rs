@@ -17,6 +17,7 @@ pub mod frame;
 pub(crate) mod link;
 pub(crate) mod members;
 pub(crate) mod parts;
+pub(crate) mod receiving;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -6,11 +6,11 @@ use std::io::Read;
 use std::time::Duration;
 
 use gateway::resume::Interruption;
-use mio::event::Event;
 
 use super::ResumeTracking;
 use super::memory::POOL_BYTES_MAX;
 use crate::net::connection::{Connection, PeerNews, SocketFlush, SocketRead};
+use crate::net::socket::Readiness;
 use crate::net::splices::Splices;
 use crate::net::trunk::frame::{DamagedTrunkFrame, PART_BYTES, TrunkFrame, UNEXPECTED};
 use crate::net::trunk::{BASE_CREDIT_BYTES, BORROWED_BYTES_MAX};
@@ -127,8 +127,8 @@ impl CarriedClient {
         Ok((self.connection, input, account.into_served()))
     }
 
-    pub fn note_readiness(&mut self, event: &Event, sink: &mut impl FrameSink) {
-        self.has_error |= event.is_error();
+    pub fn note_readiness(&mut self, event: Readiness, sink: &mut impl FrameSink) {
+        self.has_error |= event.is_error;
         match self.connection.note_readiness(event) {
             PeerNews::HungUp => sink.send(TrunkFrame::HungUp),
             PeerNews::Closed => sink.send(TrunkFrame::PeerClosed),

@@ -10,11 +10,11 @@
 use std::time::Duration;
 
 use links::RelayLink;
-use mio::event::Event;
 use socket2::{SockRef, TcpKeepalive};
 
 use super::client::{CarriedClient, CreditPool, FrameSink};
 use crate::net::connection::{Connection, SocketFlush, SocketRead};
+use crate::net::socket::Readiness;
 use crate::net::tls::stream::TlsStream;
 use crate::net::trunk::frame::TrunkFrame;
 
@@ -81,11 +81,11 @@ impl ClientLink {
         }
     }
 
-    pub fn note_readiness(&mut self, event: &Event) {
+    pub fn note_readiness(&mut self, event: Readiness) {
         let link = &mut self.link;
-        link.peer_closed |= event.is_read_closed() || event.is_error();
-        link.readable |= event.is_readable() || link.peer_closed;
-        if event.is_writable() || event.is_write_closed() || event.is_error() {
+        link.peer_closed |= event.is_read_closed || event.is_error;
+        link.readable |= event.is_readable || link.peer_closed;
+        if event.is_writable || event.is_write_closed || event.is_error {
             link.became_writable();
         }
     }
@@ -149,7 +149,9 @@ impl ClientLink {
         if client.is_gone() {
             self.link.shut_down_write();
             // A reset also reaches a leader that does not read, as while publishers are blocked.
-            let _ = SockRef::from(&*self.link.socket_mut()).set_linger(Some(Duration::ZERO));
+            if let Some(socket) = self.link.socket_mut().tcp() {
+                let _ = SockRef::from(&*socket).set_linger(Some(Duration::ZERO));
+            }
         } else {
             // If the client has left, `close_notify` is sent already. Without it, the leader blames this node.
             self.link.tls = None;

@@ -11,7 +11,8 @@ pub(super) struct Inbox<T> {
     posted: Mutex<PostedItems<T>>,
     /// An item must be taken before further input is parsed.
     has_news: AtomicBool,
-    waker: Arc<Waker>,
+    /// `None` in a simulation.
+    waker: Option<Arc<Waker>>,
 }
 
 struct PostedItems<T> {
@@ -21,7 +22,7 @@ struct PostedItems<T> {
 }
 
 impl<T> Inbox<T> {
-    pub fn new(waker: Arc<Waker>) -> Inbox<T> {
+    pub fn new(waker: Option<Arc<Waker>>) -> Inbox<T> {
         let posted = PostedItems {
             items: Vec::new(),
             is_woken: false,
@@ -43,10 +44,14 @@ impl<T> Inbox<T> {
         posted.items.append(items);
         let was_woken = std::mem::replace(&mut posted.is_woken, true);
         drop(posted);
-        if !was_woken {
+        if let Some(waker) = self.waker.as_ref().filter(|_| !was_woken) {
             // Fails only if the receiver has ended.
-            let _ = self.waker.wake();
+            let _ = waker.wake();
         }
+    }
+
+    pub fn is_woken(&self) -> bool {
+        lock(&self.posted).is_woken
     }
 
     /// The receiver also finds these items between two polls, by [`Inbox::has_news`].

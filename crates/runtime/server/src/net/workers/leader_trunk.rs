@@ -1,28 +1,25 @@
 //! A worker's trunk to another node, and when its batch is sent.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use links::RelayLink;
-use mio::{Registry, Token};
+use engine::clock::instant;
 
 use crate::net::trunk::BATCH_BYTES_MAX;
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
 use crate::net::trunk::link::TrunkLink;
 use crate::net::trunk::parts::{Attempt, PartsOutput};
+use crate::nodes::relay::ClusterTimeouts;
 
 /// A report that nobody waits for is sent after this time, unless a batch takes it along.
 const LATER: Duration = Duration::from_millis(20);
-/// The leader ends a trunk after 2T. It answers each sign of life.
+/// In T. The leader answers each sign of life.
 const SIGNS_PER_TIMEOUT: u32 = 4;
-const SILENT_TIMEOUTS: u32 = 3;
 
 pub(super) struct LeaderTrunk {
     pub link: TrunkLink,
     pub batch: LeaderBatch,
-    /// T.
-    timeout: Duration,
+    timeouts: ClusterTimeouts,
     next_sign: Instant,
     _lasts: Arc<()>,
 }
@@ -57,24 +54,18 @@ impl LeaderBatch {
 }
 
 impl LeaderTrunk {
-    pub fn new(
-        link: RelayLink,
-        timeout: Duration,
-        lasts: Arc<()>,
-        registry: &Registry,
-        token: Token,
-    ) -> io::Result<LeaderTrunk> {
-        Ok(LeaderTrunk {
-            link: TrunkLink::new(link, registry, token)?,
+    pub fn new(link: TrunkLink, timeouts: ClusterTimeouts, lasts: Arc<()>) -> LeaderTrunk {
+        LeaderTrunk {
+            link,
             batch: LeaderBatch::default(),
-            timeout,
-            next_sign: Instant::now(),
+            timeouts,
+            next_sign: instant(),
             _lasts: lasts,
-        })
+        }
     }
 
     pub fn silence_max(&self) -> Duration {
-        SILENT_TIMEOUTS * self.timeout
+        self.timeouts.trunk_silence()
     }
 
     pub fn deadline(&self) -> Instant {
@@ -85,7 +76,7 @@ impl LeaderTrunk {
     pub fn write(&mut self, now: Instant) {
         let batch = &mut self.batch;
         if now >= self.next_sign {
-            self.next_sign = now + self.timeout / SIGNS_PER_TIMEOUT;
+            self.next_sign = now + self.timeouts.election / SIGNS_PER_TIMEOUT;
             batch.send(0, &TrunkFrame::KeepAlive);
         }
         if batch.out.is_empty() || !batch.is_urgent && now < *batch.due.get_or_insert(now + LATER) {

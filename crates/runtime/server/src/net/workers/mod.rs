@@ -42,12 +42,11 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use broker::id::{Millis, ReactorId};
+use broker::id::Millis;
 use broker::map::IdMap;
 use engine::clock::since_boot;
 use gateway::frontend_call::FrontendCall;
 use gateway::served::WorkerReach;
-use links::RelayLink;
 use mio::unix::SourceFd;
 use mio::{Interest, Poll, Registry, Waker};
 use reattach::TrunkId;
@@ -56,17 +55,19 @@ use reattach::clients::ClientReport;
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::served::host::HostOrder;
+use crate::net::socket::Watcher;
 use crate::net::splices::Splices;
 use crate::net::trunk::end::{TrunkBatch, TrunkEnd};
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
+use crate::net::trunk::link::TrunkLink;
+use crate::nodes::relay::ClusterTimeouts;
 use crate::reactor::INLINE_WORKER;
 use inbox::Inbox;
 pub(crate) use leader_trunk::LeaderBatch;
 use memory::LingeringShare;
 pub(crate) use relaying::{LeaderWay, RelayedClient};
 pub(crate) use tracking::ResumeTracking;
-pub(crate) use worker::OwnBatch;
-use worker::Worker;
+pub(crate) use worker::{OwnBatch, Worker};
 
 /// The poll of a worker, its waker, and its trunk to the leader.
 pub(crate) const FILES_PER_WORKER: usize = 3;
@@ -97,15 +98,17 @@ pub(crate) enum WorkerOrder {
     Host(HostOrder),
     /// Gives the socket back.
     Release(CarriedId),
-    /// The link to the leader, T, and what shows that the trunk lasts.
-    Trunk(Box<RelayLink>, Duration, Arc<()>),
+    /// The link to the leader, and what shows that the trunk lasts.
+    Trunk(Box<TrunkLink>, ClusterTimeouts, Arc<()>),
     /// Asks the leader to take a client with this header. `Relay` or `Withdraw` follows unless it refuses.
     Offer(CarriedId, Vec<u8>),
     Withdraw(CarriedId),
     Relay(CarriedId, Box<RelayedClient>, WorkerPlace),
     /// Ends the relayed clients at this time, if they have not ended by then.
     EndAt(Instant),
-    Lead(FollowedLead),
+    /// The trunk ends. The worker returns the relayed clients that can be resumed, and ends the others. That lead was
+    /// silent from this time since the boot.
+    LeadEnded(Duration),
     Stop,
 }
 
@@ -123,17 +126,6 @@ pub(crate) enum WorkerReport {
     Host(TrunkId, Vec<ClientReport>),
     /// It has panicked, perhaps in a front end, and closed all its connections.
     Failed(Box<WorkerPanic>),
-}
-
-/// What has become of the lead of another node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FollowedLead {
-    /// A worker returns the relayed clients that can be resumed, and ends the others.
-    Doubted,
-    /// After a doubt.
-    Back,
-    /// Like a doubt, and the trunk ends.
-    Ended,
 }
 
 pub(crate) struct WorkerPanic {
@@ -159,6 +151,7 @@ pub(crate) struct Workers {
     workers: Vec<WorkerHandle>,
     /// The only worker, if it has no thread.
     inline: Option<Box<Worker>>,
+    has_threads: bool,
     /// That of the reactor's poll, if there are threads.
     registry: Option<Registry>,
     times: Arc<ReactorTimes>,
@@ -166,6 +159,15 @@ pub(crate) struct Workers {
     own: hosts::SharedNode,
     /// The offers that the leader has not answered.
     offers: IdMap<CarriedId, relaying::Offer>,
+}
+
+/// What a worker shares with the reactor.
+struct WorkerTies {
+    number: usize,
+    orders: Arc<Inbox<WorkerOrder>>,
+    reports: Arc<Inbox<WorkerReport>>,
+    times: Arc<ReactorTimes>,
+    lingering: Arc<LingeringShare>,
 }
 
 struct WorkerHandle {
@@ -189,6 +191,7 @@ impl Workers {
     ) -> io::Result<Workers> {
         let mut started = Workers::default();
         started.set_lease_end(None);
+        started.has_threads = threads > 0;
         started.registry = (threads > 0).then(|| registry.try_clone()).transpose()?;
         for number in 0..threads.max(is_member.into()) {
             let poll = Poll::new()?;
@@ -200,42 +203,55 @@ impl Workers {
                     Interest::READABLE,
                 )?;
             }
-            let own_waker = Waker::new(poll.registry(), worker::ORDERS)?;
-            let orders = Arc::new(Inbox::new(Arc::new(own_waker)));
-            let reports = Arc::new(Inbox::new(Arc::clone(waker)));
-            let (times, id) = (
-                Arc::clone(&started.times),
-                ReactorId::new(number as u16 + 1),
-            );
-            let inboxes = (Arc::clone(&orders), Arc::clone(&reports));
-            let lingering = Arc::<LingeringShare>::default();
-            let share = Arc::clone(&lingering);
+            let own_waker = Arc::new(Waker::new(poll.registry(), worker::ORDERS)?);
+            let ties = started.add(Some(own_waker), Some(Arc::clone(waker)));
             // A front end cannot leave its thread.
-            let create = move || Worker::new(poll, inboxes.0, inboxes.1, times, share, id);
-            let thread = if threads == 0 {
+            let create = move || Worker::new(Some(poll), ties);
+            if threads == 0 {
                 started.inline = Some(Box::new(create()));
-                None
             } else {
                 let named = thread::Builder::new().name(format!("io-{number}"));
-                Some(named.spawn(move || create().run())?)
-            };
-            started.workers.push(WorkerHandle {
-                end: TrunkEnd::new(TrunkBatch::Orders(Vec::new())),
-                orders,
-                reports,
-                place: Arc::default(),
-                leader_trunk: Weak::new(),
-                host: None,
-                lingering,
-                thread,
-            });
+                started.workers[number].thread = Some(named.spawn(move || create().run())?);
+            }
         }
         Ok(started)
     }
 
+    /// The same for a member of a simulation, which runs the workers itself.
+    pub fn simulated(threads: usize) -> (Workers, Vec<Worker>) {
+        let mut started = Workers::default();
+        started.set_lease_end(None);
+        started.has_threads = threads > 0;
+        let workers = (0..threads.max(1)).map(|_| Worker::new(None, started.add(None, None)));
+        let workers = workers.collect();
+        (started, workers)
+    }
+
+    /// With the wakers of the worker, and of the reactor.
+    fn add(&mut self, own: Option<Arc<Waker>>, reactor: Option<Arc<Waker>>) -> WorkerTies {
+        let ties = WorkerTies {
+            number: self.workers.len(),
+            orders: Arc::new(Inbox::new(own)),
+            reports: Arc::new(Inbox::new(reactor)),
+            times: Arc::clone(&self.times),
+            lingering: Arc::default(),
+        };
+        self.workers.push(WorkerHandle {
+            end: TrunkEnd::new(TrunkBatch::Orders(Vec::new())),
+            orders: Arc::clone(&ties.orders),
+            reports: Arc::clone(&ties.reports),
+            place: Arc::default(),
+            leader_trunk: Weak::new(),
+            host: None,
+            lingering: Arc::clone(&ties.lingering),
+            thread: None,
+        });
+        ties
+    }
+
     /// Only then do they carry the clients of this node's reactor.
     pub fn has_threads(&self) -> bool {
-        self.registry.is_some()
+        self.has_threads
     }
 
     pub fn numbers(&self) -> Range<usize> {
@@ -273,13 +289,12 @@ impl Workers {
     /// Moves a socket from the reactor's poll to a thread.
     pub fn carry(&mut self, slot: ConnectionSlot, connection: &mut Connection) {
         let id = self.next_id();
-        if let Some(registry) = &self.registry {
-            connection.leave_poll(registry);
-            let worker = &self.workers[self.least_busy()];
-            let socket = connection.part_with_socket(slot, worker.end.clone(), id);
-            let order = WorkerOrder::Carry(id, Box::new(socket), Arc::clone(&worker.place));
-            worker.end.state().order(order);
-        }
+        let watcher = (self.registry.as_ref()).map_or(Watcher::Simulated(None), Watcher::System);
+        connection.leave_poll(watcher);
+        let worker = &self.workers[self.least_busy()];
+        let socket = connection.part_with_socket(slot, worker.end.clone(), id);
+        let order = WorkerOrder::Carry(id, Box::new(socket), Arc::clone(&worker.place));
+        worker.end.state().order(order);
     }
 
     /// Gives each worker its batch.
@@ -306,6 +321,11 @@ impl Workers {
     pub fn take_reports(&self, number: usize, reports: &mut Vec<WorkerReport>) -> TrunkEnd {
         self.workers[number].reports.take(reports);
         self.workers[number].end.clone()
+    }
+
+    /// Whether a worker has woken the reactor since its reports were taken.
+    pub fn have_woken(&self) -> bool {
+        self.workers.iter().any(|it| it.reports.is_woken())
     }
 
     pub fn trunk_end(&self, worker: usize) -> TrunkEnd {

@@ -9,7 +9,8 @@ use links::RelayLink;
 use super::{ResumeTracking, WorkerOrder, WorkerPlace, Workers};
 use crate::net::connection::Connection;
 use crate::net::trunk::frame::CarriedId;
-use crate::nodes::relay::RelayAccount;
+use crate::net::trunk::link::TrunkLink;
+use crate::nodes::relay::{ClusterTimeouts, RelayAccount};
 
 /// Of one follower. The leader begins their logins in one turn.
 const OFFERS_MAX: usize = 24;
@@ -46,11 +47,10 @@ impl Workers {
         self.workers[worker].leader_trunk.strong_count() > 0
     }
 
-    /// `timeout` is T.
-    pub fn add_trunk(&mut self, worker: usize, link: Box<RelayLink>, timeout: Duration) {
+    pub fn add_trunk(&mut self, worker: usize, link: TrunkLink, timeouts: ClusterTimeouts) {
         let lasts = Arc::new(());
         self.workers[worker].leader_trunk = Arc::downgrade(&lasts);
-        self.order(worker, WorkerOrder::Trunk(link, timeout, lasts));
+        self.order(worker, WorkerOrder::Trunk(Box::new(link), timeouts, lasts));
     }
 
     pub fn may_offer(&self) -> bool {
@@ -125,12 +125,11 @@ impl Workers {
         (self.numbers()).for_each(|worker| self.order(worker, WorkerOrder::EndAt(time)));
     }
 
-    pub fn follow_lead(&mut self, lead: super::FollowedLead) {
+    /// The lead of another node has ended. It was silent from this time since the boot.
+    pub fn end_lead(&mut self, silent_since: Duration) {
         for worker in self.numbers() {
-            if lead == super::FollowedLead::Ended {
-                self.workers[worker].leader_trunk = Weak::new();
-            }
-            self.order(worker, WorkerOrder::Lead(lead));
+            self.workers[worker].leader_trunk = Weak::new();
+            self.order(worker, WorkerOrder::LeadEnded(silent_since));
         }
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use broker::id::{ConsumerId, ReactorId};
 use broker::map::IdMap;
-use mio::event::Event;
+use engine::clock::instant;
 use mio::{Events, Poll, Token};
 
 use super::client::{CarriedClient, CreditPool, FrameSink};
@@ -21,10 +21,11 @@ use super::client_link::ClientLink;
 use super::inbox::Inbox;
 use super::leader_trunk::{LeaderBatch, LeaderTrunk};
 use super::memory::LingeringShare;
-use super::{Lease, ReactorTimes, WorkerOrder, WorkerPlace, WorkerReport};
+use super::{Lease, ReactorTimes, WorkerOrder, WorkerPlace, WorkerReport, WorkerTies};
 use crate::net::connection::READ_BYTES;
 use crate::net::linger::LINGER;
 use crate::net::served::host::Host;
+use crate::net::socket::{Readiness, Watcher};
 use crate::net::spare_buffers::is_reusable;
 use crate::net::trunk::frame::{CarriedId, PART_BYTES, TrunkFrame};
 
@@ -39,8 +40,9 @@ const STALL: Duration = Duration::from_millis(5);
 /// Clients with their own link that have everything, and have not closed their side. The leader no longer counts them.
 const LINGERING_MAX: usize = 256;
 
-pub(super) struct Worker {
-    poll: Poll,
+pub(crate) struct Worker {
+    number: usize,
+    poll: Option<Poll>,
     events: Option<Events>,
     /// The poll may have events. Only a worker without a thread needs to be told.
     pub has_events: bool,
@@ -160,23 +162,18 @@ impl ClientWay {
 }
 
 impl Worker {
-    pub fn new(
-        poll: Poll,
-        orders: Arc<Inbox<WorkerOrder>>,
-        reactor: Arc<Inbox<WorkerReport>>,
-        shared: Arc<ReactorTimes>,
-        lingering_share: Arc<LingeringShare>,
-        id: ReactorId,
-    ) -> Worker {
+    /// Without a poll, a simulation [tells](Worker::note_readiness) it of its sockets.
+    pub(super) fn new(poll: Option<Poll>, ties: WorkerTies) -> Worker {
         Worker {
+            number: ties.number,
             poll,
             events: None,
             has_events: false,
-            orders,
+            orders: ties.orders,
             taken_orders: Vec::new(),
-            reactor,
+            reactor: ties.reports,
             reports: OwnBatch::default(),
-            shared,
+            shared: ties.times,
             lease: Lease(0),
             trunk: None,
             clients: IdMap::default(),
@@ -186,13 +183,13 @@ impl Worker {
             ready: VecDeque::new(),
             stalled: Vec::new(),
             woken: 0,
-            passed_at: Instant::now(),
+            passed_at: instant(),
             deadlines: BTreeSet::new(),
             lingering: BTreeSet::new(),
             host: None,
-            lingering_share,
+            lingering_share: ties.lingering,
             trunks: 0,
-            last_consumer: ConsumerId::start_of(id),
+            last_consumer: ConsumerId::start_of(ReactorId::new(ties.number as u16 + 1)),
             scratch: Vec::new(),
             is_stopped: false,
         }
@@ -219,7 +216,7 @@ impl Worker {
         let due = host.and_then(|it| it.due);
         let deadlines = [first, stall, due, trunk.map(LeaderTrunk::deadline)];
         let earliest = deadlines.into_iter().flatten().min();
-        earliest.map(|at| at.saturating_duration_since(Instant::now()))
+        earliest.map(|at| at.saturating_duration_since(instant()))
     }
 
     pub fn pass(&mut self, timeout: Option<Duration>) {
@@ -269,7 +266,7 @@ impl Worker {
                 self.visit(id);
             }
         }
-        let now = Instant::now();
+        let now = instant();
         self.passed_at = now;
         self.close_overdue(now);
         if let Some(trunk) = &mut self.trunk {
@@ -301,12 +298,17 @@ impl Worker {
     }
 
     fn await_events(&mut self, timeout: Option<Duration>) {
+        let Some(poll) = &mut self.poll else {
+            return;
+        };
         let events = self.events.take();
         let mut events = events.unwrap_or_else(|| Events::with_capacity(EVENTS_MAX));
-        match self.poll.poll(&mut events, timeout) {
+        match poll.poll(&mut events, timeout) {
             Ok(()) => {
                 self.has_events = events.iter().count() == EVENTS_MAX;
-                events.iter().for_each(|event| self.note_readiness(event));
+                events
+                    .iter()
+                    .for_each(|event| self.note_readiness(event.into()));
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => self.has_events = true,
             Err(error) => panic!("cannot wait for sockets: {error}"),
@@ -314,8 +316,18 @@ impl Worker {
         self.events = Some(events);
     }
 
-    fn note_readiness(&mut self, event: &Event) {
-        let Token(token) = event.token();
+    fn watcher(&self) -> Watcher<'_> {
+        let registry = self.poll.as_ref().map(Poll::registry);
+        registry.map_or(Watcher::Simulated(Some(self.number)), Watcher::System)
+    }
+
+    /// Whether the reactor has woken it since its last pass.
+    pub fn is_woken(&self) -> bool {
+        self.orders.is_woken()
+    }
+
+    pub fn note_readiness(&mut self, event: Readiness) {
+        let Token(token) = event.token;
         if let Some(trunk) = self.trunk.as_mut().filter(|_| Token(token) == TRUNK) {
             return trunk.link.note_readiness(event);
         }
@@ -395,7 +407,7 @@ impl Worker {
                 is_over |= link.is_over(client, pool);
                 time_left = time_left.or(link.is_ending().then_some(LINGER));
                 if client.is_output_closed() {
-                    let since = *lingers_since.get_or_insert_with(Instant::now);
+                    let since = *lingers_since.get_or_insert_with(instant);
                     self.lingering.insert((since, id));
                 }
             }
@@ -415,7 +427,7 @@ impl Worker {
             self.ready.push_back(id);
         }
         if let Some(time_left) = time_left {
-            self.limit(id, Instant::now() + time_left);
+            self.limit(id, instant() + time_left);
         }
     }
 

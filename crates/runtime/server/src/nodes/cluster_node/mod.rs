@@ -60,8 +60,7 @@ pub(crate) use finding::guard_group;
 use kept_data::KeptData;
 use operator_requests::UnfinishedChange;
 pub(crate) use peer_requests::PeerRequests;
-use relays::NodeRelays;
-pub(crate) use relays::{RelayProspect, RelayTarget};
+pub(crate) use relays::{NodeRelays, RelayProspect, RelayTarget};
 use roles::member_kind;
 use succession::SuccessionWatch;
 
@@ -111,6 +110,7 @@ pub(crate) struct ClusterNode {
     /// `cluster.nodes` has only its own name.
     founds_alone: bool,
     election_timeout: Duration,
+    absence_timeout: Duration,
     disk: Arc<dyn Disk>,
     links: Option<Links>,
     /// The version of the list of peers that `links` knows.
@@ -255,6 +255,7 @@ impl ClusterNode {
             kind,
             founds_alone: cluster.node_names() == [cluster.name()],
             election_timeout: cluster.election_timeout(),
+            absence_timeout: cluster.absence_timeout(),
             disk: around.disk,
             links,
             peers_version: None,

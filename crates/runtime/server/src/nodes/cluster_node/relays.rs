@@ -9,7 +9,7 @@ use engine::{BrokerEngine, EngineRole};
 use links::{LinkError, LinkIdentity, Links, RelayLink, RelayOffer};
 
 use super::ClusterNode;
-use crate::nodes::relay::{RelayCounters, RelayingMember};
+use crate::nodes::relay::{ClusterTimeouts, RelayCounters, RelayingMember};
 
 #[derive(Default)]
 pub(crate) struct NodeRelays {
@@ -61,6 +61,13 @@ impl ClusterNode {
         self.links.as_mut()
     }
 
+    pub fn timeouts(&self) -> ClusterTimeouts {
+        ClusterTimeouts {
+            election: self.election_timeout,
+            absence: self.absence_timeout,
+        }
+    }
+
     pub fn relay_prospect(&self, engine: &BrokerEngine) -> RelayProspect {
         let is_member = matches!(engine.role(), EngineRole::Follows | EngineRole::Leads);
         let replica = engine
@@ -107,11 +114,11 @@ impl ClusterNode {
         Some(removed)
     }
 
-    /// A member that has relayed clients to this node, and has not answered for 2T. It has ended them by now,
-    /// but may be unable to say so.
+    /// A member that has relayed clients to this node, and has been absent for too long. It ends them, too, but may be
+    /// unable to say so.
     pub fn take_silent_relay(&mut self) -> Option<u64> {
         let (links, relays) = (self.links.as_ref()?, &mut self.relays);
-        let limit = 2 * self.election_timeout;
+        let limit = self.absence_timeout;
         let mut members = relays.members.keys().copied();
         let silent = members.find(|member| relays.read_at >= links.answered_at(*member) + limit)?;
         relays.members.remove(&silent);

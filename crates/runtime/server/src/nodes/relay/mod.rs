@@ -7,11 +7,14 @@
 //!
 //! A [`header::RelayHeader`] tells the leader who a client is. The [workers](crate::net::workers) pass the bytes.
 
+mod following;
 pub mod header;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+pub use following::ClusterTimeouts;
+pub(crate) use following::FollowedLead;
 use header::ClientTls;
 
 /// What the leader knows of a relayed client, beside its `Peer`.

@@ -2,7 +2,10 @@
 
 mod counters;
 mod frames;
+mod gathering;
 mod lead_state;
+mod moving;
+mod reports;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +28,10 @@ use crate::net::trunk::end::TrunkEnd;
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
 use counters::KnownCounters;
 use frames::FrameLink;
+pub(crate) use gathering::Gathering;
 use lead_state::SharedLeadState;
+pub(crate) use moving::Moving;
+pub(crate) use reports::HostReports;
 
 pub(crate) type AnswerSender = Sender<(TrunkId, WorkerAnswer)>;
 

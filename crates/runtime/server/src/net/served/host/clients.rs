@@ -11,18 +11,19 @@ use broker::map::IdMap;
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use config::LimitsConfig;
+use engine::clock::instant;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, TlsIdentity};
 use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
-use mio::event::Event;
 use reattach::clients::ClientReport;
 
 use crate::net::connection::{Connection, PeerNews, PendingClose, SocketFlush};
 use crate::net::connection_table::send::PORTIONS_MAX;
 use crate::net::linger::WriteSide;
 use crate::net::served::unnoticed_bytes;
+use crate::net::socket::Readiness;
 use crate::net::spare_buffers::SpareBuffers;
 use crate::net::trunk::frame::CarriedId;
 use crate::net::workers::{Lease, WorkerPlace};
@@ -222,7 +223,7 @@ impl HostedClients {
         (self.clients.get(&session)).is_some_and(|it| it.connection.queued || it.is_unchecked)
     }
 
-    pub fn note_readiness(&mut self, session: SessionId, event: &Event) {
+    pub fn note_readiness(&mut self, session: SessionId, event: Readiness) {
         let Some(client) = self.client(session) else {
             return;
         };
@@ -242,7 +243,7 @@ impl HostedClients {
 
     /// It is overdue after this time. That never extends a deadline.
     pub fn limit(&mut self, session: SessionId, time: Duration) {
-        let deadline = Instant::now() + time;
+        let deadline = instant() + time;
         if let Some(client) = self.clients.get_mut(&session)
             && client.deadline.is_none_or(|earlier| deadline < earlier)
         {
@@ -258,7 +259,7 @@ impl HostedClients {
     }
 
     pub fn take_overdue(&mut self) -> Option<SessionId> {
-        self.deadline().filter(|at| *at <= Instant::now())?;
+        self.deadline().filter(|at| *at <= instant())?;
         let (_, session) = self.deadlines.pop_first()?;
         self.client(session)?.deadline = None;
         Some(session)
@@ -431,7 +432,7 @@ impl Connections for HostedClients {
             // The mode decides whether it is still read.
             client.connection.pending_close = Some(PendingClose {
                 closing,
-                deadline: Instant::now(),
+                deadline: instant(),
                 peer_closed: false,
             });
             let end = match closing {

@@ -18,7 +18,7 @@ use broker::id::{ConsumerId, Index, Millis};
 use broker::map::IdMap;
 use broker::topology::{Topology, TopologyFact};
 use config::LimitsConfig;
-use engine::clock::{Clock, since_boot};
+use engine::clock::{Clock, instant, since_boot};
 use gateway::frontend::Alarms;
 use gateway::frontend_call::FrontendCall;
 use gateway::served::{LoopSeed, ServedEvents};
@@ -57,6 +57,7 @@ pub(crate) enum HostOrder {
 
 pub(crate) struct HostStart {
     pub clock: Clock,
+    pub entropy: fn() -> Box<dyn FnMut() -> u64>,
     pub limits: LimitsConfig,
     pub link: LinkStart,
 }
@@ -103,6 +104,7 @@ impl CoreLink {
 pub(crate) struct Host {
     link: CoreLink,
     clock: Clock,
+    entropy: fn() -> Box<dyn FnMut() -> u64>,
     limits: LimitsConfig,
     node: NodeState,
     /// The event loop does not have these yet.
@@ -131,22 +133,32 @@ impl Host {
     pub fn new(start: HostStart, node: NodeState, last_consumer: ConsumerId) -> Host {
         let HostStart {
             clock,
+            entropy,
             limits,
             link,
         } = start;
         let (link, hosted) = match link {
             LinkStart::Queue(seed, trunk, batches) => {
-                let hosted = HostedLoop::new(seed, clock.copy(), limits.clone(), last_consumer);
+                let hosted = HostedLoop::new(
+                    seed,
+                    (clock.copy(), entropy()),
+                    limits.clone(),
+                    last_consumer,
+                );
                 (
                     CoreLink::Queue(HostQueue::new(trunk, batches)),
                     Some(hosted),
                 )
             }
-            LinkStart::Reattaching(start) => (CoreLink::Reattaching(Reattaching::new(start)), None),
+            LinkStart::Reattaching(start) => (
+                CoreLink::Reattaching(Reattaching::new(start, entropy()())),
+                None,
+            ),
         };
         Host {
             link,
             clock,
+            entropy,
             limits,
             node,
             news: None,
@@ -342,7 +354,7 @@ impl Host {
 
     fn plan_next_pass(&mut self) {
         self.limit_reading();
-        let (now, lease) = (Instant::now(), self.lease_for_writing());
+        let (now, lease) = (instant(), self.lease_for_writing());
         let (of_link, has_room, has_reports) = match &self.link {
             CoreLink::Queue(queue) => (None, queue.has_room(), queue.has_reports()),
             CoreLink::Reattaching(own) => (own.timeout(self.is_stopping), true, false),

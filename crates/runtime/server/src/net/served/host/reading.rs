@@ -17,7 +17,6 @@ use super::clients::{HostedClients, SocketEnd};
 use crate::net::connection::SocketRead;
 use crate::net::workers::Lease;
 use crate::reactor::pauses::PauseDetector;
-use crate::system::entropy::Entropy;
 
 /// How soon a host looks again at what nobody tells it of: the lease, and the backlog of the log.
 pub(super) const RETRY: Duration = Duration::from_millis(2);
@@ -60,13 +59,12 @@ impl Access for NoLogins {
 impl HostedLoop {
     pub fn new(
         seed: LoopSeed,
-        clock: Clock,
+        (clock, entropy): (Clock, Box<dyn FnMut() -> u64>),
         limits: LimitsConfig,
         last_consumer: ConsumerId,
     ) -> HostedLoop {
-        let mut entropy = Entropy::new().expect("the system has given random bytes before");
-        let (clients, draw) = (HostedClients::new(limits), move || entropy.draw());
-        let mut event_loop = EventLoop::of_worker(seed, clients, NoLogins, draw);
+        let clients = HostedClients::new(limits);
+        let mut event_loop = EventLoop::of_worker(seed, clients, NoLogins, entropy);
         event_loop.last_consumer = last_consumer;
         HostedLoop {
             event_loop,

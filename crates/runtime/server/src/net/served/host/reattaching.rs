@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use broker::id::{ConsumerId, Index, Millis, ReactorId, SessionId};
 use broker::map::IdMap;
-use engine::clock::since_boot;
+use engine::clock::{instant, since_boot};
 use gateway::client_memory::SWEEP_MS;
 use gateway::frontend::Frontend;
 use gateway::report::ChurnCounters;
@@ -22,10 +22,9 @@ use super::{CoreLink, Host, HostedLoop};
 use crate::net::connection::READ_BYTES;
 use crate::net::trunk::frame::{DamagedTrunkFrame, TrunkFrame};
 use crate::net::trunk::parts::{Attempt, PartsInput, PartsOutput};
-use crate::net::workers::{FollowedLead, LeaderBatch, Lease, OwnBatch, WorkerReport};
+use crate::net::workers::{LeaderBatch, Lease, OwnBatch, WorkerReport};
 use crate::nodes::relay::header::RelayHeader;
-use crate::nodes::relay::{RelayAccount, RelayCounters};
-use crate::system::entropy::Entropy;
+use crate::nodes::relay::{ClusterTimeouts, RelayAccount, RelayCounters};
 
 /// With this much input waiting for answers, no socket is read.
 const UNCHECKED_BYTES_MAX: usize = 4 << 20;
@@ -37,8 +36,7 @@ pub(crate) struct ReattachingStart {
     /// See [`ClientReport::Ready`].
     pub settings: u64,
     pub member: u64,
-    /// T.
-    pub timeout: Duration,
+    pub timeouts: ClusterTimeouts,
     /// The workers of a node share these counters, so one reports them.
     pub counts_churn: bool,
     /// Whether any of them has.
@@ -81,7 +79,7 @@ pub(super) struct Reattaching {
     counters: Arc<RelayCounters>,
     way: Option<LeadWay>,
     /// The time without a leader counts from then.
-    doubted_at: Option<Duration>,
+    silent_since: Option<Duration>,
     attempt: Attempt,
     stage: AttemptStage,
     input: PartsInput,
@@ -98,25 +96,28 @@ pub(super) struct Reattaching {
 }
 
 impl Reattaching {
-    pub fn new(start: ReattachingStart) -> Box<Reattaching> {
+    pub fn new(start: ReattachingStart, random: u64) -> Box<Reattaching> {
         let first = (start.frontend)();
-        let mut entropy = Entropy::new().expect("the system has given random bytes before");
         Box::new(Reattaching {
-            link: WorkerLink::new(start.member, start.timeout, first.confirmed_tokens()),
+            link: WorkerLink::new(
+                start.member,
+                start.timeouts.election,
+                first.confirmed_tokens(),
+            ),
             first,
             settings: start.settings,
-            timeout: start.timeout,
+            timeout: start.timeouts.election,
             counts_churn: start.counts_churn,
             has_registered: start.has_registered,
             counters: start.counters,
             way: None,
-            doubted_at: None,
+            silent_since: None,
             attempt: 0,
             stage: AttemptStage::Due(Duration::ZERO),
             input: PartsInput::default(),
             output: PartsOutput::default(),
             // An operator's id of a connection must not name another one after a restart.
-            last_number: entropy.draw() & SessionId::NUMBER_MAX >> 2,
+            last_number: random & SessionId::NUMBER_MAX >> 2,
             entries: IdMap::default(),
             unchecked: VecDeque::new(),
             pacing: [0; 2],
@@ -138,7 +139,7 @@ impl Reattaching {
     }
 
     pub fn keep(&mut self, entry: ClientEntry, account: Option<RelayAccount>) {
-        let (session, arrived_at) = (entry.session, Instant::now());
+        let (session, arrived_at) = (entry.session, instant());
         self.last_number = session.number();
         let kept = KeptEntry {
             entry,
@@ -296,7 +297,7 @@ impl Reattaching {
                 continue;
             };
             let entry = ClientEntry {
-                age_ms: kept.entry.age_ms + kept.arrived_at.elapsed().as_millis() as u64,
+                age_ms: kept.entry.age_ms + (instant() - kept.arrived_at).as_millis() as u64,
                 ..kept.entry.clone()
             };
             let unsent_bytes = client.connection.held_output();
@@ -357,13 +358,10 @@ impl Host {
         Ok(())
     }
 
-    pub fn follow_lead(&mut self, lead: FollowedLead) {
+    /// The lead of another node has ended. It was silent from this time on.
+    pub fn lead_ended(&mut self, silent_since: Duration) {
         if let CoreLink::Reattaching(own) = &mut self.link {
-            match lead {
-                FollowedLead::Doubted => own.doubted_at = own.way.map(|_| since_boot()),
-                FollowedLead::Back => own.doubted_at = None,
-                FollowedLead::Ended => {}
-            }
+            own.silent_since = own.way.map(|_| silent_since);
         }
     }
 
@@ -375,7 +373,7 @@ impl Host {
         let way = (self.node.lead.map(LeadWay::Own)).or(trunk.map(LeadWay::Trunk));
         let (now, has_changed) = (since_boot(), own.way != way);
         if has_changed {
-            let lost_at = own.doubted_at.take().unwrap_or(now);
+            let lost_at = own.silent_since.take().unwrap_or(now);
             if own.is_linked() {
                 own.link.lose_trunk(lost_at);
             }
@@ -402,7 +400,12 @@ impl Host {
         let kind = WorkerQuestion::PROTOCOL.spec().frontend;
         let seed = LoopSeed::apart(kind, frontend, self.core_state());
         let (clock, limits) = (self.clock.copy(), self.limits.clone());
-        let mut hosted = HostedLoop::new(seed, clock, limits, ConsumerId::start_of(id));
+        let mut hosted = HostedLoop::new(
+            seed,
+            (clock, (self.entropy)()),
+            limits,
+            ConsumerId::start_of(id),
+        );
         hosted.event_loop.connections.unasked = Some(Vec::new());
         hosted.update_now(self.reached, None);
         self.hosted = Some(hosted);

@@ -1,17 +1,18 @@
 //! The connections of a host, from their arrival to the end of their sockets. The host decides when one ends, because
 //! there may be no lead.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use broker::command_batch::Command;
 use broker::id::SessionId;
-use mio::event::Event;
+use engine::clock::instant;
 use reattach::clients::{ClientMove, ClientReport};
 
 use super::clients::SocketEnd;
 use super::{ArrivingSocket, CoreLink, Host};
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::linger::WriteSide;
+use crate::net::socket::Readiness;
 use crate::net::trunk::frame::CarriedId;
 use crate::nodes::relay::header::RelayHeader;
 
@@ -55,7 +56,7 @@ impl Host {
         }
     }
 
-    pub fn note_readiness(&mut self, id: CarriedId, event: &Event) {
+    pub fn note_readiness(&mut self, id: CarriedId, event: Readiness) {
         let clients = (self.hosted.as_mut()).map(|it| &mut it.event_loop.connections);
         match clients.and_then(|it| Some((it.session_of(id)?, it))) {
             Some((session, clients)) => clients.note_readiness(session, event),
@@ -133,7 +134,7 @@ impl Host {
             SocketEnd::Lingering(side) => {
                 connection.listener_place = None;
                 let slot = lingering_slot(client.id);
-                (self.lingering).insert(slot, connection, side, Instant::now());
+                (self.lingering).insert(slot, connection, side, instant());
             }
         }
         if let CoreLink::Reattaching(own) = &mut self.link {
@@ -168,7 +169,7 @@ impl Host {
     /// A closed socket leaves the poll by itself.
     fn linger(&mut self, scratch: &mut [u8], count_max: usize) {
         if self.lingering.len() > 0 && self.lease_for_writing().holds() {
-            let over = self.lingering.work(Instant::now(), scratch);
+            let over = self.lingering.work(instant(), scratch);
             self.closed.extend(over.into_iter().map(|(_, it)| it));
         }
         while self.lingering.len() > count_max

@@ -1,18 +1,18 @@
 //! What a worker does with the batches of the two reactors: that of its own node, and the leader's.
 
 use std::io;
+use std::time::Duration;
 
 use config::TransportOpening;
 use gateway::served::WorkerQuestion;
 use links::{LinkError, LinkErrorKind};
-use mio::net::TcpStream;
-use mio::{Interest, Token};
+use mio::Token;
 
 use super::{ClientWay, TRUNK, Worker, WorkerClient};
 use crate::net::connection::Connection;
+use crate::net::socket::Socket;
 use crate::net::trunk::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame, UNEXPECTED, shown};
 use crate::net::trunk::link::TrunkLoss;
-use crate::net::workers::FollowedLead;
 use crate::net::workers::client::CarriedClient;
 use crate::net::workers::client_link::ClientLink;
 use crate::net::workers::leader_trunk::{LeaderBatch, LeaderTrunk};
@@ -55,9 +55,9 @@ impl Worker {
                 let socket = self.take(id).map(|it| self.unwatched(it.client.connection));
                 self.reports.report(WorkerReport::Released(id, socket));
             }
-            WorkerOrder::Trunk(link, timeout, lasts) => {
-                let trunk = LeaderTrunk::new(*link, timeout, lasts, self.poll.registry(), TRUNK);
-                self.trunk = trunk.inspect_err(cannot_watch).ok();
+            WorkerOrder::Trunk(mut link, timeouts, lasts) => {
+                let watched = link.watch(self.watcher(), TRUNK).inspect_err(cannot_watch);
+                self.trunk = (watched.ok()).map(|()| LeaderTrunk::new(*link, timeouts, lasts));
                 self.trunks += 1;
             }
             WorkerOrder::Offer(id, header) => match &mut self.trunk {
@@ -83,7 +83,7 @@ impl Worker {
                     self.queue(id);
                 }
             }
-            WorkerOrder::Lead(lead) => self.follow_lead(lead),
+            WorkerOrder::LeadEnded(silent_since) => self.end_lead(silent_since),
             WorkerOrder::Stop => {
                 self.end_host();
                 self.read_last_frames();
@@ -95,16 +95,14 @@ impl Worker {
         }
     }
 
-    fn follow_lead(&mut self, lead: FollowedLead) {
+    fn end_lead(&mut self, silent_since: Duration) {
         if let Some(host) = &mut self.host {
-            host.follow_lead(lead);
+            host.lead_ended(silent_since);
         }
-        if lead != FollowedLead::Back {
-            self.read_last_frames();
-            self.trunk.take_if(|_| lead == FollowedLead::Ended);
-            self.offers.clear();
-            (self.relayed().into_iter()).for_each(|id| self.resume_or_close(id));
-        }
+        self.read_last_frames();
+        self.trunk = None;
+        self.offers.clear();
+        (self.relayed().into_iter()).for_each(|id| self.resume_or_close(id));
     }
 
     fn relayed(&self) -> Vec<CarriedId> {
@@ -145,9 +143,8 @@ impl Worker {
         self.watch_as(Token(2 * id as usize), connection.socket_mut())
     }
 
-    fn watch_as(&self, token: Token, socket: &mut TcpStream) -> bool {
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let watched = self.poll.registry().register(socket, token, both);
+    fn watch_as(&self, token: Token, socket: &mut Socket) -> bool {
+        let watched = socket.watch(self.watcher(), token);
         watched.inspect_err(cannot_watch).is_ok()
     }
 
@@ -178,7 +175,7 @@ impl Worker {
     }
 
     fn unwatched(&self, mut connection: Connection) -> Box<Connection> {
-        connection.leave_poll(self.poll.registry());
+        connection.leave_poll(self.watcher());
         Box::new(connection)
     }
 

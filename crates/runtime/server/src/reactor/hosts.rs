@@ -1,24 +1,26 @@
-//! Starts the hosts on this node's workers. A member tells those that reattach of its state in every role.
+//! Tells the [hosts](crate::net::served) on this node's workers of its state. A member starts those that reattach, and
+//! tells them in every role.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use broker::id::SessionId;
 use broker::node::MACHINE_VERSION_FIFTH;
 use config::ServerConfig;
 use engine::EngineRole;
+use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{Alarms, FrontendKind};
 use gateway::frontends::Frontends;
 use gateway::served::WorkerQuestion;
-use reattach::TrunkId;
 use sha2::{Digest, Sha256};
 
+use super::lead::LeadPhase;
+use super::owning::system_entropy;
+use super::{Reactor, blocking_alarms};
 use crate::net::served::host::{HostStart, LinkStart, ReattachingStart};
 use crate::parts::FrontendSetup;
-use crate::reactor::{Reactor, blocking_alarms};
 
-pub(in crate::reactor) struct Reattachment {
+pub(super) struct Reattachment {
     /// The instances of the workers share the limits of this one, which has no client.
     first: Option<Frontends>,
     /// A digest of what a front end uses after the login.
@@ -47,7 +49,7 @@ impl Reactor {
     }
 
     /// Once per turn. Gives each worker its front end as soon as the cluster allows it, and again after a panic.
-    pub(in crate::reactor) fn start_reattaching(&mut self) {
+    pub(super) fn start_reattaching(&mut self) {
         let (engine, workers) = (
             &self.event_loop.engine,
             &mut self.event_loop.connections.workers,
@@ -81,56 +83,23 @@ impl Reactor {
                 frontend,
                 settings: reattachment.settings,
                 member: replica.number().0,
-                timeout: cluster.election_timeout(),
+                timeouts: cluster.timeouts(),
                 counts_churn: worker == 0,
                 has_registered: Arc::clone(&reattachment.has_registered),
                 counters: Arc::clone(&cluster.relays.counters),
             });
-            let (clock, limits) = (self.clock.copy(), self.lead.config.limits.clone());
-            workers.begin_host(
-                worker,
-                HostStart {
-                    clock,
-                    limits,
-                    link,
-                },
-                engine.node(),
-            );
-        }
-    }
-
-    /// The host with a queue for a connection of this lead. It is started if its worker has none.
-    pub(super) fn queued_host(&mut self, session: SessionId) -> Option<TrunkId> {
-        let event_loop = &mut self.event_loop;
-        let worker = event_loop.connections.workers.least_busy();
-        let way = event_loop.connections.workers.trunk_end(worker);
-        if event_loop.connections.workers.has_host(worker) {
-            return event_loop.connections.hosts.queue_at(&way);
-        }
-        let (seed, alarms) = (event_loop.seed(session)?, event_loop.alarms());
-        let (clock, limits) = (self.clock.copy(), self.lead.config.limits.clone());
-        let (connections, node) = (&mut event_loop.connections, event_loop.engine.node());
-        if !connections.hosts.is_begun() {
-            (connections.hosts).prepare(node.topology(), limits.outbox_bytes);
-        }
-        let (host, batches) = connections.hosts.add_queue(worker, &way);
-        let link = LinkStart::Queue(seed, host, batches);
-        connections.workers.set_alarms(alarms);
-        (connections.workers).begin_host(
-            worker,
-            HostStart {
-                clock,
-                limits,
+            let start = HostStart {
+                clock: self.clock.copy(),
+                entropy: system_entropy,
+                limits: self.lead.config.limits.clone(),
                 link,
-            },
-            node,
-        );
-        event_loop.inform_workers();
-        Some(host)
+            };
+            workers.begin_host(worker, start, engine.node());
+        }
     }
 
     /// Must follow each advance of consensus. A lead has told the workers of its changes in its steps.
-    pub(in crate::reactor) fn share_applied_changes(&mut self, has_led: bool) {
+    pub(super) fn share_applied_changes(&mut self, has_led: bool) {
         if self.reattachment.is_some() {
             let engine = &mut self.event_loop.engine;
             let mut facts = engine.take_applied_changes();
@@ -149,7 +118,7 @@ impl Reactor {
     }
 
     /// In a turn without a lead. This node's shortage of memory and its operator's alarms block its own publishers.
-    pub(in crate::reactor) fn follow_for_workers(&mut self, own: Alarms) {
+    pub(super) fn follow_for_workers(&mut self, own: Alarms) {
         if self.reattachment.is_some() && self.event_loop.engine.role() != EngineRole::Leads {
             self.update_memory_account();
             let workers = &mut self.event_loop.connections.workers;
@@ -159,8 +128,39 @@ impl Reactor {
         }
     }
 
+    /// A lead that has begun below the version for workers admits none.
+    pub(super) fn renew_lead_for_workers(&mut self) {
+        let engine = &self.event_loop.engine;
+        if self.reattachment.is_some()
+            && matches!(self.phase, LeadPhase::Serving)
+            && !engine.node().admits_workers()
+            && (engine.replica()).is_some_and(|it| it.machine_version() >= MACHINE_VERSION_FIFTH)
+        {
+            self.renew_lead("the cluster has a new machine version");
+        }
+    }
+
+    /// Hosts must know what operators have changed before these are told that it is done.
+    pub(super) fn share_operated_changes(&mut self) {
+        if self.event_loop.connections.has_serving_workers()
+            && self.mailbox.has_answers()
+            && self.may_serve()
+        {
+            self.raise_alarms();
+            self.event_loop.inform_workers();
+            self.event_loop.connections.post_batches();
+        }
+    }
+
+    /// Between two turns.
+    pub(super) fn raise_alarms(&mut self) {
+        let engine = &self.event_loop.engine;
+        let alarms = blocking_alarms(&mut self.monitor, engine, Instant::now());
+        self.event_loop.set_alarms(alarms);
+    }
+
     /// Those on this node's hosts.
-    pub(in crate::reactor) fn served_connections(&self) -> usize {
+    pub(super) fn served_connections(&self) -> usize {
         let reattaching = (self.cluster.as_ref()).map_or(0, |it| it.relays.counters.served());
         reattaching + self.event_loop.connections.hosts.queued_sessions()
     }

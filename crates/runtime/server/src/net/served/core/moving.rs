@@ -4,37 +4,43 @@
 //! lead, and ends with it. So does a client of a node that stores no entries, where the next change of the topology
 //! would end it.
 
-use std::time::{Duration, Instant};
+use std::borrow::Borrow;
+use std::time::Duration;
 
 use broker::id::SessionId;
 use cluster::MemberNumber;
+use engine::BrokerEngine;
+use engine::clock::instant;
 use gateway::frontend::Connections;
 use gateway::served::WorkerReach;
 use reattach::TrunkId;
 use reattach::clients::{ClientEntry, ClientMove};
 
+use super::{Gathering, HostHome, HostReadiness};
 use crate::net::connection::LeftSocket;
-use crate::net::served::core::{HostHome, HostReadiness};
+use crate::net::owner::TableOwner;
+use crate::net::served::host::{HostStart, LinkStart};
 use crate::nodes::relay::header::RelayHeader;
-use crate::reactor::Reactor;
 
-enum MoveProspect {
+pub(crate) enum MoveProspect {
     To(TrunkId),
     Later,
     Stays,
 }
 
-impl Reactor {
+impl<O: TableOwner> Moving for O {}
+
+pub(crate) trait Moving: TableOwner {
     /// Must follow a flush.
-    pub(in crate::reactor) fn move_connections(&mut self) {
-        for (session, since) in std::mem::take(&mut self.event_loop.connections.moving) {
+    fn move_connections(&mut self) {
+        for (session, since) in std::mem::take(&mut self.table().moving) {
             match self.move_prospect(session) {
                 MoveProspect::To(host) if self.export(host, session).is_some() => {}
-                MoveProspect::Later if since.elapsed() < self.move_patience() => {
-                    self.event_loop.connections.moving.push((session, since));
+                MoveProspect::Later if instant() < since + self.move_patience() => {
+                    self.table().moving.push((session, since));
                 }
                 MoveProspect::To(_) | MoveProspect::Later | MoveProspect::Stays => {
-                    let connections = &mut self.event_loop.connections;
+                    let connections = self.table();
                     if let Some(connection) = connections.of(session) {
                         connection.is_moving = false;
                         connections.resume(session);
@@ -45,19 +51,19 @@ impl Reactor {
     }
 
     fn move_patience(&self) -> Duration {
-        (self.cluster.as_ref()).map_or(Duration::ZERO, |it| it.election_timeout())
+        (self.standing().timeouts).map_or(Duration::ZERO, |it| it.election)
     }
 
-    pub(super) fn move_timeout(&self) -> Option<Duration> {
-        let (_, since) = self.event_loop.connections.moving.first()?;
-        Some((*since + self.move_patience()).saturating_duration_since(Instant::now()))
+    fn move_timeout(&mut self) -> Option<Duration> {
+        let (_, since) = *self.table().moving.first()?;
+        Some((since + self.move_patience()).saturating_duration_since(instant()))
     }
 
     fn move_prospect(&mut self, session: SessionId) -> MoveProspect {
-        let connections = &mut self.event_loop.connections;
+        let is_stopping = self.standing().is_stopping;
+        let (engine, connections) = self.engine_and_table();
         let connection = connections.of(session);
-        let Some(connection) = connection.filter(|it| it.may_move() && !self.routing.is_stopping)
-        else {
+        let Some(connection) = connection.filter(|it| it.may_move() && !is_stopping) else {
             return MoveProspect::Stays;
         };
         // The output of an own socket moves with it.
@@ -66,7 +72,7 @@ impl Reactor {
         if !connections.hosts.admits_hosts() {
             return (self.queued_host(session)).map_or(MoveProspect::Stays, MoveProspect::To);
         }
-        let replica = self.event_loop.engine.replica();
+        let replica = engine.replica();
         let is_stuck = |host: TrunkId| match (connections.hosts.home(host), replica) {
             (Some(HostHome::Member(it)), Some(own)) => own.is_stuck(MemberNumber(it.number)),
             _ => false,
@@ -79,8 +85,37 @@ impl Reactor {
         }
     }
 
+    /// The host with a queue for a connection of this lead. It is started if its worker has none.
+    fn queued_host(&mut self, session: SessionId) -> Option<TrunkId> {
+        let (entropy, parts) = (self.standing().entropy, self.parts());
+        let event_loop = parts.event_loop;
+        let worker = event_loop.connections.workers.least_busy();
+        let way = event_loop.connections.workers.trunk_end(worker);
+        if event_loop.connections.workers.has_host(worker) {
+            return event_loop.connections.hosts.queue_at(&way);
+        }
+        let (seed, alarms) = (event_loop.seed(session)?, event_loop.alarms());
+        let engine: &BrokerEngine = event_loop.engine.borrow();
+        let (connections, node) = (&mut event_loop.connections, engine.node());
+        let limits = connections.limits().clone();
+        if !connections.hosts.is_begun() {
+            (connections.hosts).prepare(node.topology(), limits.outbox_bytes);
+        }
+        let (host, batches) = connections.hosts.add_queue(worker, &way);
+        let start = HostStart {
+            clock: parts.clock.copy(),
+            entropy,
+            limits,
+            link: LinkStart::Queue(seed, host, batches),
+        };
+        connections.workers.set_alarms(alarms);
+        connections.workers.begin_host(worker, start, node);
+        event_loop.inform_workers();
+        Some(host)
+    }
+
     fn export(&mut self, host: TrunkId, old: SessionId) -> Option<()> {
-        let connections = &mut self.event_loop.connections;
+        let connections = self.table();
         let session = connections.hosts.next_session(host, old)?;
         let (slot, reach) = (connections.find(old)?, connections.hosts.reach(host));
         let home = connections.hosts.home(host)?.clone();
@@ -97,18 +132,19 @@ impl Reactor {
             user: connection.user.clone()?,
             name: connection.client.as_ref()?.name().into(),
             namespace: connection.namespace?,
-            age_ms: connection.opened_at.elapsed().as_millis() as u64,
+            age_ms: (instant() - connection.opened_at).as_millis() as u64,
         };
-        let state = self.event_loop.export(old, reach)?;
+        let state = self.event_loop().export(old, reach)?;
 
-        self.event_loop.access.forget_login(old);
-        let connections = &mut self.event_loop.connections;
+        self.connection_moved(old);
+        let parts = self.parts();
+        let connections = &mut parts.event_loop.connections;
         let unread = connections.at(slot)?.take_unread().into_vec().into();
         let (socket, uncredited_bytes) = match (connections.make_entry(slot, session, host), home) {
             (LeftSocket::Own(mut socket), HostHome::Own(worker)) => {
-                socket.leave_poll(self.poll.registry());
-                let cluster = (self.cluster.as_ref()).filter(|_| reach == WorkerReach::AnyLead);
-                let account = cluster.map(|it| it.relays.counters.add(false).into_served());
+                socket.leave_poll(parts.watcher);
+                let relays = parts.relays.filter(|_| reach == WorkerReach::AnyLead);
+                let account = relays.map(|it| it.counters.add(false).into_served());
                 (connections.workers.pass_socket(worker, *socket, account), 0)
             }
             (LeftSocket::AtMember(id, uncredited_bytes), _) => (id, uncredited_bytes),
@@ -122,7 +158,7 @@ impl Reactor {
             unread,
             uncredited_bytes,
         };
-        self.event_loop.connections.hosts.serve(host, moved);
+        self.table().hosts.serve(host, moved);
         Some(())
     }
 }

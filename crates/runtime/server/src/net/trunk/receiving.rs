@@ -1,0 +1,168 @@
+//! Takes the batches of all trunks: those of this node's workers, and those of other members.
+
+use broker::id::SessionId;
+use gateway::frontend::Connections;
+use links::LinkErrorKind;
+
+use super::end::TrunkEnd;
+use super::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame};
+use super::link::TrunkLoss;
+use super::members::MemberTrunk;
+use crate::net::connection_table::{ConnectionSlot, ConnectionTable};
+use crate::net::owner::{TableOwner, TrunkNews};
+use crate::net::served::core::{HostHome, HostReports};
+use crate::net::workers::WorkerReport;
+
+pub(crate) const IS_SILENT: &str = "the node that relays it is silent";
+
+impl<O: TableOwner> TrunkInput for O {}
+
+pub(crate) trait TrunkInput: TableOwner {
+    /// Must be called after each poll, in every role.
+    fn receive_batches(&mut self) {
+        for number in self.table().workers.numbers() {
+            let mut reports = std::mem::take(&mut self.table().worker_reports);
+            let end = self.table().workers.take_reports(number, &mut reports);
+            for report in reports.drain(..) {
+                self.take_report(number, &end, report);
+            }
+            self.table().worker_reports = reports;
+        }
+        for number in self.table().trunks.numbers() {
+            self.read_trunk(number);
+        }
+    }
+
+    fn take_report(&mut self, worker: usize, end: &TrunkEnd, report: WorkerReport) {
+        let table = self.table();
+        match report {
+            WorkerReport::Frame(attempt, part) if part.is_part() => {
+                let taken = (table.hosts).receive(end, || HostHome::Own(worker), attempt, part);
+                taken.expect("the own workers keep the rules");
+            }
+            WorkerReport::Frame(id, frame) => {
+                let taken = match table.releasing.get_mut(&id) {
+                    Some(connection) => connection.receive(frame).map(drop),
+                    None => table.take_frame(end, id, frame),
+                };
+                taken.expect("the own workers keep the rules");
+            }
+            WorkerReport::Spare(buffer) => table.spare.keep(Some(buffer)),
+            WorkerReport::Host(host, reports) => {
+                (reports.into_iter()).for_each(|it| self.take_client_report(host, it));
+            }
+            WorkerReport::Released(id, socket) => {
+                if let Some((mut connection, socket)) = table.releasing.remove(&id).zip(socket) {
+                    connection.regain_socket(*socket);
+                    self.take_news(TrunkNews::Returned(Box::new(connection)));
+                }
+            }
+            WorkerReport::Answered(id, answer) => {
+                if let Some((session, way)) = table.workers.answered(id) {
+                    self.take_news(TrunkNews::Answered(session, answer.map(|()| way)));
+                }
+            }
+            WorkerReport::Returned(connection) => self.take_news(TrunkNews::Returned(connection)),
+            WorkerReport::Failed(panic) => {
+                self.take_news(TrunkNews::Panicked(&panic));
+                self.table().hosts.lose_way(end);
+                self.table().workers.forget_host(worker);
+                self.end_lost_hosts();
+                (end.slots().into_iter()).for_each(|slot| self.table().cut(slot));
+                for id in self.table().workers.offers_of(worker) {
+                    let why = LinkErrorKind::Lost.because("its worker has failed");
+                    self.take_report(worker, end, WorkerReport::Answered(id, Err(why)));
+                }
+            }
+        }
+    }
+
+    fn read_trunk(&mut self, number: usize) {
+        let Some(timeouts) = self.standing().timeouts else {
+            return;
+        };
+        let parts = self.parts();
+        let table = &mut parts.event_loop.connections;
+        let Some(mut trunk) = table.trunks.take(number) else {
+            return;
+        };
+        let mut offers = Vec::new();
+        let MemberTrunk { link, end, from } = &mut trunk;
+        let take = |id, frame: TrunkFrame<'_>| {
+            match frame {
+                TrunkFrame::KeepAlive => end.send(0, frame),
+                TrunkFrame::Open(header) => offers.push((id, header.into_owned())),
+                part if part.is_part() => {
+                    (table.hosts).receive(end, || HostHome::Member(from.clone()), id, part)?;
+                }
+                frame => table.take_frame(end, id, frame)?,
+            }
+            Ok(())
+        };
+        if let Err(loss) = link.read(parts.scratch, timeouts.trunk_silence(), take) {
+            return table.end_trunk(&trunk, &loss);
+        }
+        // A machine that has started again answers with a reset.
+        if link.has_fallen_silent(timeouts.election) {
+            end.send(0, TrunkFrame::KeepAlive);
+        }
+        // A front end may panic while a stranger is displaced.
+        let offerer = (!offers.is_empty()).then(|| (from.clone(), end.clone()));
+        table.trunks.put(number, trunk);
+        if let Some((from, end)) = offerer {
+            for (id, header) in offers {
+                self.take_news(TrunkNews::Offered(&from, &end, id, &header));
+            }
+        }
+    }
+}
+
+impl ConnectionTable {
+    /// A frame for a connection that is closed by now is dropped.
+    fn take_frame(
+        &mut self,
+        end: &TrunkEnd,
+        id: CarriedId,
+        frame: TrunkFrame<'_>,
+    ) -> Result<(), DamagedTrunkFrame> {
+        (end.slot_of(id)).map_or(Ok(()), |slot| self.receive(slot, frame))
+    }
+
+    /// The connection has lost its worker. It ends like one whose socket is broken.
+    fn cut(&mut self, slot: ConnectionSlot) {
+        (self.receive(slot, TrunkFrame::Close)).expect("a close is always expected");
+    }
+
+    fn end_trunk(&mut self, trunk: &MemberTrunk, loss: &TrunkLoss) {
+        if let TrunkLoss::Damaged(damage) = loss {
+            tracing::warn!("link with {}: {damage}", trunk.from.name);
+        }
+        self.hosts.lose_way(&trunk.end);
+        for slot in trunk.end.slots() {
+            if matches!(loss, TrunkLoss::Silent) {
+                self.blame_silence(slot);
+            }
+            self.cut(slot);
+        }
+    }
+
+    /// Ends the trunks of a member that has been absent for too long.
+    pub(crate) fn end_trunks_of(&mut self, member: u64) {
+        for number in self.trunks.numbers() {
+            match self.trunks.take(number) {
+                Some(trunk) if trunk.from.number == member => {
+                    self.end_trunk(&trunk, &TrunkLoss::Silent);
+                }
+                Some(trunk) => self.trunks.put(number, trunk),
+                None => {}
+            }
+        }
+    }
+
+    /// Returns the session if a front end knows it.
+    pub(crate) fn blame_silence(&mut self, slot: ConnectionSlot) -> Option<SessionId> {
+        let (session, is_open) = self.at(slot).map(|it| (it.session, it.stage.is_open()))?;
+        self.set_end_reason(session, IS_SILENT);
+        is_open.then_some(session)
+    }
+}
