@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::bookmark::Bookmark;
 use crate::command_batch::{KeySearch, LeaseAnswer, MessageHead};
+use crate::hand_off::HandOffEvent;
 use crate::id::{
     ConsumerGroupId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position,
     QueueId, SessionId, ShardId, Token,
@@ -199,6 +200,8 @@ pub enum CommandAnswer {
     History(Box<HistoryPage>),
     /// The number of a replay.
     Replay(u64),
+    /// It answers no command, and no front end gets it.
+    HandOff(Box<HandOffEvent>),
 }
 
 /// A part of the list of delayed messages.

@@ -44,6 +44,7 @@ pub mod drops;
 pub mod event;
 pub mod exhaustion;
 pub mod filter;
+pub mod hand_off;
 pub mod id;
 pub mod index_entry;
 pub mod late_bodies;

@@ -9,7 +9,7 @@
 //! workers that it finds.
 //!
 //! The node treats a session of a [worker](crate::id::SessionId::worker) differently in three ways:
-//! - Its temporary queues are logged.
+//! - Its temporary queues are logged. Messages for its exclusive queues are usually [handed off](crate::hand_off).
 //! - Its deliveries stay unsettled even with [`AckMode::Auto`](crate::command_batch::AckMode::Auto), because they may
 //!   never reach the worker. The worker accepts them.
 //! - It is told when a consumer is the single active one, and where a consumer of a stream begins.
@@ -18,6 +18,7 @@
 //! worker end in between, the queue stays until another consumer leaves it.
 
 use crate::command_batch::ConsumerOptions;
+use crate::hand_off::HandOffCommand;
 use crate::id::{ConsumerId, Index, Position, QueueId, ReactorId, Token};
 
 #[derive(Clone, PartialEq, Debug)]
@@ -46,6 +47,8 @@ pub enum WorkerCommand {
     },
     /// Like [`Command::Barrier`](crate::command_batch::Command::Barrier), for the settlements of all sessions.
     Barrier { token: Token },
+    /// For the worker of the session.
+    HandOff(HandOffCommand),
 }
 
 /// Unsettled deliveries of one consumer.
@@ -74,7 +77,7 @@ pub struct RegisteredWorker {
 pub struct PublishNotes {
     /// The last one that was executed.
     pub through: u64,
-    /// Ascending. Only those with a token are listed, until the worker has their answers.
+    /// Ascending. Hand-offs, and others with a token, are listed until the worker has their answers.
     pub unstored: Vec<(u64, Unstored)>,
 }
 
@@ -83,6 +86,8 @@ pub struct PublishNotes {
 pub enum Unstored {
     Refused,
     Unroutable,
+    /// Its receivers may lack it. From machine version 6 on.
+    HandedOff,
 }
 
 /// The numbers of the publishes in a command batch.

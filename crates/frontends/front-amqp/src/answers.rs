@@ -292,6 +292,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Retained(_)
         | CommandAnswer::History(_)
         | CommandAnswer::Replay(_)
+        | CommandAnswer::HandOff(_)
         | CommandAnswer::StreamBounds(_)
         | CommandAnswer::Delayed(_) => 0,
     }

@@ -11,11 +11,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use broker::bytes::Undecodable;
-use broker::command_batch::CommandBatch;
+use broker::command_batch::{Command, CommandBatch, PortableCommand};
 use broker::event::{Event, Records};
+use broker::hand_off::{HandOffCommand, HandOffEvent, RepeatedHandOff};
 use broker::id::{Index, QueueId, ReactorId, SessionId, Token};
 use broker::node::{MACHINE_VERSION_SIXTH, Node};
-use broker::workers::{PublishNumbers, WorkerCommand};
+use broker::record::Record;
+use broker::workers::{PublishNumbers, Unstored, WorkerCommand};
 use gateway::served::output_of;
 
 use crate::clients::{ClientOrder, ClientReport};
@@ -61,6 +63,8 @@ struct Trunk {
     /// The question and the committed publish that the worker was last told of.
     told: (u64, u64),
     damage: Option<Undecodable>,
+    /// It was asked to repeat hand-offs, and has not sent the last.
+    owes_hand_offs: bool,
     /// Only for a worker of another member.
     feed: Option<TopologyFeed>,
 }
@@ -93,6 +97,8 @@ pub struct CoreTrunks {
     /// While they are restored, the next one is the last.
     consumers: Vec<KnownConsumer>,
     wanted: BTreeMap<ReactorId, Vec<QueueId>>,
+    /// They wait for the tables of all receivers.
+    repeated: Vec<(ReactorId, RepeatedHandOff)>,
     commands: Vec<WorkerCommand>,
     reports: Vec<(TrunkId, ClientReport)>,
     /// The last change of the topology, as of the last step.
@@ -109,6 +115,27 @@ impl Trunk {
             (ToCore::Topology(request), Some(feed)) => feed.take_request(request),
             _ => Err(Undecodable("order of frames")),
         }
+    }
+}
+
+fn push_hand_off(batch: &mut CommandBatch, worker: ReactorId, command: HandOffCommand) {
+    let command = Command::from(WorkerCommand::HandOff(command));
+    batch.push(SessionId::new(0, worker, 0), command);
+}
+
+fn repeated(number: u64, publish: PortableCommand<'_>) -> Result<RepeatedHandOff, Undecodable> {
+    match publish {
+        PortableCommand::Publish {
+            token,
+            logged: Some(copy),
+            volatile: None,
+        } if Record::decode(&copy.record).is_ok() => Ok(RepeatedHandOff {
+            number,
+            is_awaited: token.is_some(),
+            head: copy.head,
+            record: copy.record.into(),
+        }),
+        _ => Err(Undecodable("publish")),
     }
 }
 
@@ -132,6 +159,7 @@ impl CoreTrunks {
             registering: BTreeSet::new(),
             consumers: Vec::new(),
             wanted: BTreeMap::new(),
+            repeated: Vec::new(),
             commands: Vec::new(),
             reports: Vec::new(),
             changed: node.last_change(),
@@ -244,6 +272,7 @@ impl CoreTrunks {
         if let Some(worker) = trunk.worker.take() {
             (self.consumers).retain(|it| it.session.worker() != Some(worker));
             self.wanted.remove(&worker);
+            self.repeated.retain(|(of, _)| *of != worker);
             self.commands.push(WorkerCommand::End(worker));
         }
     }
@@ -378,6 +407,9 @@ impl CoreTrunks {
         }
         if rest == 0 {
             self.stage = LeadStage::Resuming;
+            for (worker, repeated) in std::mem::take(&mut self.repeated) {
+                push_hand_off(batch, worker, HandOffCommand::Repeat(repeated));
+            }
             let wanted = std::mem::take(&mut self.wanted).into_values().flatten();
             let (token, wanted) = (RESUME, wanted.collect());
             batch.push(self.session, WorkerCommand::Resume { token, wanted }.into());
@@ -423,7 +455,9 @@ impl CoreTrunks {
                     require_own(session, worker)?;
                     batch.push(session, WorkerCommand::Hold(held).into());
                 }
-                trunk.stage = if is_last { Waiting } else { Reattaching };
+                if is_last && !trunk.owes_hand_offs {
+                    trunk.stage = Waiting;
+                }
                 self.consumers.extend(consumers);
                 self.wanted.entry(worker).or_default().extend(wanted);
                 return Ok(Some(batch));
@@ -461,6 +495,21 @@ impl CoreTrunks {
                     self.reports.push((id, report));
                 }
             }
+            (ToCore::HandOffs(table), Reattaching, Some(worker)) => {
+                let mut batch = CommandBatch::default();
+                push_hand_off(&mut batch, worker, HandOffCommand::Restore(table));
+                return Ok(Some(batch));
+            }
+            (ToCore::Repeated { publishes, is_last }, Reattaching, Some(worker))
+                if trunk.owes_hand_offs =>
+            {
+                if is_last {
+                    (trunk.stage, trunk.owes_hand_offs) = (Waiting, false);
+                }
+                for (number, publish) in publishes {
+                    self.repeated.push((worker, repeated(number, publish)?));
+                }
+            }
             (ToCore::Drained, Draining, _) => trunk.stage = Drained,
             // The drain has ended meanwhile.
             (ToCore::Drained, Open | Drained, _) => {}
@@ -485,6 +534,13 @@ impl CoreTrunks {
         };
         let trunk = self.trunks.entry(id).or_default();
         (trunk.member, trunk.worker, trunk.stage) = (member, Some(worker), stage);
+        let notes = node.workers().get(&worker).map(|it| &it.notes.unstored);
+        let noted = (notes.into_iter().flatten()).filter(|it| it.1 == Unstored::HandedOff);
+        let numbers = Vec::from_iter(noted.map(|it| it.0));
+        if !numbers.is_empty() {
+            trunk.owes_hand_offs = true;
+            trunk.send(Index(0), CoreNews::Repeat(numbers));
+        }
         if stage == TrunkStage::Registering {
             self.registering.insert(worker);
             self.commands.push(WorkerCommand::Register {
@@ -545,12 +601,20 @@ impl CoreTrunks {
                 let (mut named, mut output) = (BTreeMap::new(), Vec::new());
                 for event in &events {
                     let session = event.session().expect("it was taken for its session");
-                    if let Some((message, record, bytes)) = output_of(session, event, records) {
-                        named.insert(message, Cow::from(record));
-                        match output.last_mut() {
-                            Some((last, sum)) if *last == session => *sum += bytes,
-                            Some(_) | None => output.push((session, bytes)),
+                    let bytes = match (HandOffEvent::of(event), output_of(session, event, records))
+                    {
+                        (Some(HandOffEvent::Delivery { copy, .. }), _) => {
+                            copy.record_bytes as usize
                         }
+                        (_, Some((message, record, bytes))) => {
+                            named.insert(message, Cow::from(record));
+                            bytes
+                        }
+                        (_, None) => continue,
+                    };
+                    match output.last_mut() {
+                        Some((last, sum)) if *last == session => *sum += bytes,
+                        Some(_) | None => output.push((session, bytes)),
                     }
                 }
                 all_output.extend_from_slice(&output);

@@ -11,6 +11,9 @@ use broker::command_batch::{
 use broker::drops::DropReason;
 use broker::event::{CommandAnswer, Delivery, Event, QueueStatus};
 use broker::filter::{FilterLimits, Predicate};
+use broker::hand_off::{
+    HandOffCommand, HandOffCopy, HandOffEvent, HandOffHolder, HandOffOrigin, HandOffTable,
+};
 use broker::id::{
     AddressId, BindingId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId,
     Position, QueueId, ReactorId, SessionId, ShardId, Token,
@@ -78,6 +81,10 @@ wire_structs! {
     DeadLetter { address, key, persistent_only, create_queue }
     DeleteCondition { if_unused, if_empty }
     Delivery { session, consumer, queue, position, message, packed_at, redelivered, counts, in_message_group }
+    HandOffCopy { queue, position, record_bytes, body_bytes, is_persistent, expires, is_redelivered, holder }
+    HandOffHolder { consumer, ack_timeout_ms }
+    HandOffOrigin { worker, since, number }
+    HandOffTable { last_position, copies, received }
     HeldDeliveries { queue, consumer, ack_timeout_ms, positions }
     PartitionId { address, number }
     QueueStatus { ready, unsettled, delayed, undelivered, awaiting_room, consumers }
@@ -114,6 +121,10 @@ wire_enums! {
     }
     WorkerCommand {
         1 => Barrier { token },
+        30 => HandOff(command),
+    }
+    HandOffCommand {
+        1 => Receipt(count),
     }
     DropReason {
         1 => Alarm,
@@ -200,6 +211,15 @@ wire_enums! {
         4 => Purged { messages },
         5 => Status(status),
         6 => Offset(position),
+        30 => HandOff(event),
+    }
+    HandOffEvent {
+        1 => Message { origin, answered, is_awaited, record, copies },
+        2 => Delivery { copy, consumer, get },
+        3 => Dropped(queue, positions),
+        4 => Deleted(queue),
+        5 => Noted(number),
+        6 => Received(number),
     }
     TopologyAnswer {
         1 => AddressDeclared { id, created },

@@ -10,6 +10,9 @@
 //! Drained                    ────────────▶
 //! ```
 //!
+//! A worker that has received [hand-offs](broker::hand_off) sends `HandOffs` before its sessions. If the notes name
+//! hand-offs of a worker, the core answers its hello with `Repeat`, and also waits for `Repeated`.
+//!
 //! Reports and orders about [connections](crate::clients) may come at any time behind the hello. So may the
 //! frames about the [topology](crate::topology), once the core has sent the first.
 
@@ -18,6 +21,7 @@ use std::borrow::Cow;
 use broker::bytes::{ByteReader, Undecodable};
 use broker::command_batch::{ConsumerOptions, PortableCommand};
 use broker::event::Event;
+use broker::hand_off::HandOffTable;
 use broker::id::{ConsumerId, Index, MessageRef, QueueId, ReactorId, SessionId};
 use broker::workers::{HeldDeliveries, PublishNotes};
 
@@ -61,6 +65,13 @@ pub enum ToCore<'a> {
     /// The end of the lead would leave no session in doubt.
     Drained,
     Reports(Vec<ClientReport>),
+    /// A slice of the table of hand-offs.
+    HandOffs(HandOffTable),
+    /// A slice of the answer to [`CoreNews::Repeat`], with the numbers.
+    Repeated {
+        publishes: Vec<(u64, PortableCommand<'a>)>,
+        is_last: bool,
+    },
     Topology(TopologyRequest),
 }
 
@@ -97,6 +108,8 @@ pub enum CoreNews<'a> {
     /// Its sessions are over.
     Ended,
     Order(ClientOrder),
+    /// The numbers of the publishes that the notes name as handed off, ascending.
+    Repeat(Vec<u64>),
     Topology(TopologyNews),
     Urgent(UrgentNews<'a>),
 }
@@ -144,6 +157,8 @@ wire_enums! {
         4 => Drained,
         5 => Reports(reports),
         20 => Topology(request),
+        30 => HandOffs(table),
+        31 => Repeated { publishes, is_last },
     }
     CoreNews<'a> {
         1 => Open { registration, notes },
@@ -154,6 +169,7 @@ wire_enums! {
         6 => Order(order),
         20 => Topology(news),
         21 => Urgent(news),
+        30 => Repeat(numbers),
     }
 }
 

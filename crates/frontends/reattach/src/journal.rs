@@ -3,6 +3,7 @@
 //! | command | is kept until | at the next lead |
 //! |---|---|---|
 //! | publish with a copy for the log | it is committed, or its client knows of its refusal | is answered from the notes, or sent again |
+//! | publish that is [handed off](broker::hand_off) | its receivers have it | is sent again, first if the notes name it |
 //! | other publish | it is answered | counts as stored: its queues have ended |
 //! | acknowledgement, rejection, dismissal | a barrier behind it is answered | is repeated |
 //! | commit, purge, deletion | it is answered | leaves its session in doubt |
@@ -11,26 +12,30 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use broker::command_batch::{AckMode, Command, PortableCommand, Positions};
+use broker::command_batch::{AckMode, Command, Destination, PortableCommand, Positions};
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Index, MessageRef, QueueId, SessionId, ShardId, Token};
 use broker::refusal::Refusal;
-use broker::topology::TopologyChange;
+use broker::topology::{QueueSpec, Topology, TopologyChange};
 use broker::workers::{PublishNotes, Unstored};
 
-use crate::frame::record_bytes;
+use crate::frame::{ToCore, record_bytes};
 use crate::sessions::SessionTable;
 
 pub(crate) type OwnedCommand = PortableCommand<'static>;
 
 /// What a command counts without its records.
 pub(crate) const COMMAND_BYTES: usize = 128;
+/// A frame ends with the command or the transaction that exceeds this.
+const FRAME_BYTES: usize = 1 << 20;
 
 #[derive(Default)]
 pub(crate) struct Journal {
     pub unsent: VecDeque<Entry>,
-    /// With consecutive numbers, up to `numbered`.
+    /// With ascending numbers, up to `numbered`.
     publishes: VecDeque<Entry>,
+    /// By number: the hand-offs that the commit of a later publish does not cover.
+    handed_off: BTreeMap<u64, Entry>,
     settlements: VecDeque<Entry>,
     /// By session, token and order. Several gets can have one token.
     requests: BTreeMap<(SessionId, Token, u64), Request>,
@@ -38,7 +43,11 @@ pub(crate) struct Journal {
     transaction: Option<Vec<(QueueId, Positions)>>,
     /// The number of commands that were sent.
     pub order: u64,
-    pub numbered: u64,
+    /// The number before that of the next publish that is sent.
+    numbered: u64,
+    /// The number of the last publish that was added. A publish keeps its number in all leads.
+    last_number: u64,
+    is_adding_transaction: bool,
     /// No publish up to this one will be refused any more.
     last_refused: u64,
     /// Of the unsent commands and the kept publishes.
@@ -49,15 +58,24 @@ pub(crate) struct Entry {
     pub session: SessionId,
     pub command: OwnedCommand,
     order: u64,
-    /// Of a publish that some lead may have executed.
+    /// Of a publish with a copy for the log, outside of a transaction.
     number: Option<u64>,
     is_refused: bool,
+    /// It was sent to exclusive queues only.
+    may_be_handed_off: bool,
 }
 
 pub(crate) struct Request {
     pub command: OwnedCommand,
     /// What a commit settles.
     pub settled: Vec<(QueueId, Positions)>,
+}
+
+/// The content of a [`ToCore::Commands`].
+pub(crate) struct NextCommands {
+    pub numbered: u64,
+    pub answered: u64,
+    pub commands: Vec<(SessionId, OwnedCommand)>,
 }
 
 /// An answer that the worker gives in place of a lead that has ended, with the record that it names.
@@ -99,6 +117,35 @@ fn is_in_doubt(command: &OwnedCommand) -> bool {
     }
 }
 
+/// Whether a transaction is open behind the command.
+fn is_in_transaction(command: &OwnedCommand, was_open: bool) -> bool {
+    match command {
+        PortableCommand::Other(Command::Begin | Command::BeginTooLarge) => true,
+        PortableCommand::Other(Command::Commit { .. }) => false,
+        _ => was_open,
+    }
+}
+
+/// Whether a publish logs its message only for queues that pass the test. A deleted queue is `None`.
+fn all_queues(
+    command: &OwnedCommand,
+    topology: Option<&Topology>,
+    test: fn(Option<&QueueSpec>) -> bool,
+) -> bool {
+    let (
+        PortableCommand::Publish {
+            logged: Some(copy), ..
+        },
+        Some(topology),
+    ) = (command, topology)
+    else {
+        return false;
+    };
+    copy.head.destinations.as_slice().iter().all(|destination| {
+        matches!(*destination, Destination::Queue(id) if test(topology.queue_by_id(id).map(|it| &it.spec)))
+    })
+}
+
 impl Request {
     /// The mode and the time-out of a get.
     pub fn get(&self) -> Option<(AckMode, Option<u64>)> {
@@ -121,6 +168,7 @@ impl Entry {
             order,
             number: None,
             is_refused: false,
+            may_be_handed_off: false,
         }
     }
 
@@ -133,7 +181,45 @@ impl Entry {
 impl Journal {
     pub fn add(&mut self, session: SessionId, command: OwnedCommand) {
         self.bytes += bytes_of(&command);
-        self.unsent.push_back(Entry::new(session, command, 0));
+        self.is_adding_transaction = is_in_transaction(&command, self.is_adding_transaction);
+        let is_numbered = !self.is_adding_transaction
+            && matches!(&command, PortableCommand::Publish { logged, .. } if logged.is_some());
+        self.last_number += u64::from(is_numbered);
+        self.unsent.push_back(Entry {
+            number: is_numbered.then_some(self.last_number),
+            ..Entry::new(session, command, 0)
+        });
+    }
+
+    /// Takes the unsent commands for one frame. Its publishes have consecutive numbers, so it ends before a gap that
+    /// answered ones have left. Each command must then be [sent](Journal::sent).
+    pub fn next_commands(&mut self) -> NextCommands {
+        if let Some(first) = self.unsent.iter().find_map(|it| it.number) {
+            self.numbered = first - 1;
+        }
+        let expected = self.unsent.len().min(FRAME_BYTES / COMMAND_BYTES);
+        let (mut commands, mut bytes) = (Vec::with_capacity(expected), 0);
+        let (mut is_open, mut next) = (false, self.numbered + 1);
+        while (is_open || bytes < FRAME_BYTES)
+            && let Some(entry) =
+                (self.unsent).pop_front_if(|it| it.number.is_none_or(|it| it == next))
+        {
+            next += u64::from(entry.number.is_some());
+            is_open = is_in_transaction(&entry.command, is_open);
+            bytes += bytes_of(&entry.command);
+            commands.push((entry.session, entry.command));
+        }
+        let kept = self
+            .handed_off
+            .values()
+            .take(1)
+            .chain(self.publishes.front());
+        let oldest = kept.filter_map(|it| it.number).min();
+        NextCommands {
+            numbered: self.numbered,
+            answered: oldest.map_or(self.numbered, |it| it - 1),
+            commands,
+        }
     }
 
     pub fn kept_settlements(&self) -> usize {
@@ -145,7 +231,12 @@ impl Journal {
     }
 
     /// Keeps a command that was taken from the unsent ones, if it may be needed again.
-    pub fn sent(&mut self, session: SessionId, mut command: OwnedCommand) {
+    pub fn sent(
+        &mut self,
+        session: SessionId,
+        mut command: OwnedCommand,
+        topology: Option<&Topology>,
+    ) {
         self.order += 1;
         self.bytes -= bytes_of(&command);
         let mut settled = Vec::new();
@@ -161,7 +252,7 @@ impl Journal {
             ) => {
                 *volatile = None;
                 if logged.is_some() {
-                    return self.keep_publish(session, command);
+                    return self.keep_publish(session, command, topology);
                 }
                 *token
             }
@@ -181,6 +272,9 @@ impl Journal {
                 }),
                 Some(open),
             ) => open.push((*queue, positions.clone())),
+            // No lead learns of these hand-offs again.
+            (PortableCommand::Other(Command::Settle { positions, .. }), None)
+                if positions.as_slice().iter().all(|it| it.is_handed_off()) => {}
             (PortableCommand::Other(Command::Settle { .. } | Command::Dismiss), None) => {
                 let entry = Entry::new(session, command, self.order);
                 return self.settlements.push_back(entry);
@@ -193,11 +287,19 @@ impl Journal {
         }
     }
 
-    fn keep_publish(&mut self, session: SessionId, command: OwnedCommand) {
+    fn keep_publish(
+        &mut self,
+        session: SessionId,
+        command: OwnedCommand,
+        topology: Option<&Topology>,
+    ) {
         self.numbered += 1;
         self.bytes += bytes_of(&command);
         self.publishes.push_back(Entry {
             number: Some(self.numbered),
+            may_be_handed_off: all_queues(&command, topology, |it| {
+                it.is_some_and(|it| it.owner.is_some())
+            }),
             ..Entry::new(session, command, self.order)
         });
     }
@@ -217,8 +319,7 @@ impl Journal {
 
     /// A publish is refused before its note is committed, and its client is told so. Refusals come in order.
     pub fn refused(&mut self, session: SessionId, token: Token) {
-        let later = self.numbered.saturating_sub(self.last_refused) as usize;
-        let first = self.publishes.len().saturating_sub(later);
+        let first = (self.publishes).partition_point(|it| it.number <= Some(self.last_refused));
         let mut candidates = self.publishes.range_mut(first..);
         if let Some(publish) = candidates.find(|it| it.has_token(session, token)) {
             publish.is_refused = true;
@@ -230,6 +331,56 @@ impl Journal {
         while let Some(publish) = self.publishes.pop_front_if(|it| it.number <= Some(through)) {
             self.bytes -= bytes_of(&publish.command);
         }
+    }
+
+    fn take_publish(&mut self, number: u64) -> Option<Entry> {
+        let at = (self.publishes).binary_search_by_key(&Some(number), |it| it.number);
+        self.publishes.remove(at.ok()?)
+    }
+
+    /// The publish must stay until it is received, even if later ones are committed.
+    pub fn handed_off(&mut self, number: u64) {
+        if let Some(publish) = self.take_publish(number) {
+            self.handed_off.insert(number, publish);
+        }
+    }
+
+    /// The receivers have a hand-off. Returns its answer, if it needs one.
+    pub fn received(&mut self, number: u64) -> Option<Event> {
+        let publish = (self.handed_off.remove(&number)).or_else(|| self.take_publish(number))?;
+        self.bytes -= bytes_of(&publish.command);
+        let PortableCommand::Publish { token, .. } = publish.command else {
+            unreachable!("only publishes are numbered");
+        };
+        Some(Event::Stored {
+            session: publish.session,
+            token: token?,
+            // It names no stored message.
+            message: MessageRef::new(ShardId::VOLATILE, Index(0), 0),
+            at: None,
+        })
+    }
+
+    /// The frames with those of these hand-offs that are not received. `numbers` ascend.
+    pub fn repeat_hand_offs(&mut self, numbers: &[u64]) -> Vec<Vec<u8>> {
+        let (mut frames, mut publishes, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for entry in std::mem::take(&mut self.unsent) {
+            let Some(number) = entry.number.filter(|it| numbers.binary_search(it).is_ok()) else {
+                self.unsent.push_back(entry);
+                continue;
+            };
+            if bytes >= FRAME_BYTES {
+                let (publishes, is_last) = (std::mem::take(&mut publishes), false);
+                frames.push(ToCore::Repeated { publishes, is_last }.encode());
+                bytes = 0;
+            }
+            bytes += bytes_of(&entry.command);
+            publishes.push((number, entry.command.clone()));
+            self.handed_off.insert(number, entry);
+        }
+        let is_last = true;
+        frames.push(ToCore::Repeated { publishes, is_last }.encode());
+        frames
     }
 
     /// The barrier behind the command `order` is answered.
@@ -246,6 +397,7 @@ impl Journal {
 
     /// The lead has ended, so the kept commands are unsent again. Returns the sessions that are in doubt.
     pub fn lose_lead(&mut self, sessions: &mut SessionTable) -> BTreeSet<SessionId> {
+        (self.publishes).extend(std::mem::take(&mut self.handed_off).into_values());
         self.bytes -= (self.publishes.iter().map(|it| bytes_of(&it.command))).sum::<usize>();
         let mut again = Vec::from_iter(self.publishes.drain(..).filter(|it| !it.is_refused));
         again.extend(self.settlements.drain(..));
@@ -303,18 +455,23 @@ impl Journal {
     }
 
     /// A lead has opened the trunk. Takes out the publishes that need not be sent again, and returns their answers.
-    pub fn resolve(&mut self, notes: &PublishNotes) -> Vec<OwnAnswer> {
+    pub fn resolve(&mut self, notes: &PublishNotes, topology: Option<&Topology>) -> Vec<OwnAnswer> {
         (self.numbered, self.last_refused) = (notes.through, notes.through);
         let mut answers = Vec::new();
-        for mut entry in std::mem::take(&mut self.unsent) {
-            let number = entry.number.take().filter(|it| *it <= notes.through);
+        for entry in std::mem::take(&mut self.unsent) {
+            let number = entry.number.filter(|it| *it <= notes.through);
+            // Its receivers may have had it before they ended, so it must not be returned.
+            let is_over =
+                entry.may_be_handed_off && all_queues(&entry.command, topology, |it| it.is_none());
             let bytes = bytes_of(&entry.command);
             let (session, token, logged) = match entry.command {
                 PortableCommand::Publish {
                     token,
                     logged,
                     volatile: None,
-                } if number.is_some() || logged.is_none() => (entry.session, token, logged),
+                } if number.is_some() || is_over || logged.is_none() => {
+                    (entry.session, token, logged)
+                }
                 _ => {
                     self.unsent.push_back(entry);
                     continue;
@@ -328,7 +485,8 @@ impl Journal {
             // It names no stored message, and only tells the records of these answers apart.
             let message = MessageRef::new(ShardId::VOLATILE, Index(answers.len() as u64), 0);
             answers.push(match noted.ok().map(|at| notes.unstored[at].1) {
-                None => {
+                // The lead has asked for each hand-off that is not received.
+                None | Some(Unstored::HandedOff) => {
                     let stored = Event::Stored {
                         session,
                         token,

@@ -15,7 +15,7 @@
 //!
 //! Invariants:
 //! - A session that goes on has missed nothing. One for which that is in doubt is closed.
-//! - A publish is stored once, and the publishes of a worker keep their order.
+//! - A publish is stored or [handed off](broker::hand_off) once, and the publishes of a worker keep their order.
 //! - A worker handles an event only with a topology that has every change before it. The core executes a command only
 //!   with a topology that has every change before that command.
 //!
@@ -27,6 +27,7 @@ pub mod clients;
 mod core_trunks;
 mod encoding;
 pub mod frame;
+mod hand_offs;
 mod journal;
 mod link;
 mod sessions;

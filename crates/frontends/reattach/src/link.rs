@@ -16,6 +16,7 @@ use broker::command_batch::{
     AckMode, Command, CommandBatch, DeliveryOutcome, PortableCommand, Positions,
 };
 use broker::event::{CommandAnswer, Delivery, Event, Records};
+use broker::hand_off::HandOffEvent;
 use broker::id::{Index, MessageRef, ReactorId, SessionId, Token};
 use broker::properties::Properties;
 use broker::record::Record;
@@ -26,20 +27,19 @@ use gateway::served::ServedEvents;
 
 use crate::clients::{ClientOrder, ClientReport};
 use crate::frame::{CoreNews, Registration, Step, ToCore, ToWorker, VERSION};
-use crate::journal::{COMMAND_BYTES, Journal, bytes_of};
+use crate::hand_offs::HandOffStore;
+use crate::journal::Journal;
 use crate::sessions::SessionTable;
 use crate::topology::{NodeTopology, UrgentNews, WorkerTopology};
 
 /// For how many T the sessions wait for a lead, and a frame for the own node.
 const LEADLESS_TIMEOUTS: u32 = 3;
 const LAGGING_TIMEOUTS: u32 = 2;
-/// Acknowledgements get a barrier this often in T, or when so many are kept.
+/// Acknowledgements get a barrier this often in T, or when so many are kept. Receipts wait as long.
 const BARRIERS_PER_TIMEOUT: u32 = 10;
 const KEPT_SETTLEMENTS_MAX: usize = 4096;
 /// With this much unsent or uncommitted, nothing more is parsed.
 const KEPT_BYTES_MAX: usize = 16 << 20;
-/// A frame ends with the command or the transaction that exceeds this.
-const FRAME_BYTES: usize = 1 << 20;
 /// The reports in one frame.
 const REPORTS_MAX: usize = 1024;
 /// The reason of an end that would soon happen again.
@@ -87,8 +87,7 @@ pub struct WorkerLink {
     reports: Vec<ClientReport>,
     journal: Journal,
     sessions: SessionTable,
-    /// The last publish that is committed and answered.
-    committed: u64,
+    hand_offs: HandOffStore,
     is_barrier_sent: bool,
     next_barrier: Duration,
     questions: Questions,
@@ -135,7 +134,7 @@ impl WorkerLink {
             reports: Vec::new(),
             journal: Journal::default(),
             sessions: SessionTable::default(),
-            committed: 0,
+            hand_offs: HandOffStore::default(),
             is_barrier_sent: false,
             next_barrier: Duration::ZERO,
             questions: Questions::default(),
@@ -160,6 +159,7 @@ impl WorkerLink {
         self.reports = reports;
         self.send_reports();
         if self.registration.is_some() {
+            self.frames.append(&mut self.hand_offs.begin_lead());
             let wanted = self.journal.wanted_queues();
             self.frames.append(&mut self.sessions.slices(wanted));
         }
@@ -286,9 +286,17 @@ impl WorkerLink {
     /// When a pass is due, unless a frame arrives or the own node applies an entry.
     pub fn deadline(&self) -> Option<Duration> {
         let barrier = self.needs_barrier().then_some(self.next_barrier);
+        let receipt = (self.hand_offs).receipt_deadline(self.timeout / BARRIERS_PER_TIMEOUT);
+        let receipt = receipt.filter(|_| self.is_open());
         let topology = self.topology.as_ref();
         let request = topology.and_then(|it| it.deadline(self.waits_since()));
-        let ends = [barrier, request, self.end_without_lead(), self.end_of_lag()];
+        let ends = [
+            barrier,
+            receipt,
+            request,
+            self.end_without_lead(),
+            self.end_of_lag(),
+        ];
         ends.into_iter().flatten().min()
     }
 
@@ -343,9 +351,10 @@ impl WorkerLink {
                 if self.registration.replace(registration).is_none() {
                     (self.notices).push_back(LinkNotice::Registered(registration.worker));
                 }
-                (self.phase, self.committed) = (LinkPhase::Open, notes.through);
+                self.phase = LinkPhase::Open;
+                let topology = self.topology.as_ref().map(|it| &it.copy.topology);
                 let (events, records): (Vec<_>, Vec<_>) =
-                    self.journal.resolve(&notes).into_iter().unzip();
+                    self.journal.resolve(&notes, topology).into_iter().unzip();
                 let records = records.into_iter().flatten();
                 let records = records.map(|(message, record)| (message, record.into()));
                 self.pass_events(events, FrameRecords(records.collect()), Vec::new());
@@ -364,10 +373,12 @@ impl WorkerLink {
                 events.retain_mut(|event| self.take_event(event, step));
                 if phase != LinkPhase::Greeted {
                     self.journal.committed(committed);
-                    self.committed = committed;
                 }
                 self.questions.answered = self.questions.answered.max(question);
-                self.pass_events(events, FrameRecords(records.into_iter().collect()), output);
+                let handed = self.hand_offs.take_delivered();
+                let handed = handed.iter().map(|(name, it)| (*name, Cow::from(&**it)));
+                let records = records.into_iter().chain(handed).collect();
+                self.pass_events(events, FrameRecords(records), output);
             }
             (CoreNews::Order(order), _) => self.notices.push_back(LinkNotice::Order(order)),
             (CoreNews::Topology(news), _) => {
@@ -383,6 +394,9 @@ impl WorkerLink {
                 if let Some(topology) = &mut self.topology {
                     topology.take_urgent(news, self.registration.is_some())?;
                 }
+            }
+            (CoreNews::Repeat(numbers), LinkPhase::Greeted) => {
+                (self.frames).append(&mut self.journal.repeat_hand_offs(&numbers));
             }
             (CoreNews::Drain, LinkPhase::Open) => self.enter(LinkPhase::Draining, now),
             (CoreNews::Continue, LinkPhase::Draining | LinkPhase::Drained) => {
@@ -414,6 +428,12 @@ impl WorkerLink {
 
     /// Returns whether the front end gets it.
     fn take_event(&mut self, event: &mut Event, step: Step) -> bool {
+        if let Some((session, news)) = event.session().zip(HandOffEvent::of(event)) {
+            match self.hand_offs.take_event(session, news, &mut self.journal) {
+                Some(ordinary) => *event = ordinary,
+                None => return false,
+            }
+        }
         match event {
             Event::Stored { session, token, .. } | Event::Unroutable { session, token, .. } => {
                 self.journal.answered(*session, *token);
@@ -433,11 +453,10 @@ impl WorkerLink {
                 let get = self.journal.answered(*session, *token);
                 if let Some(((mode, timeout_ms), delivery)) =
                     get.and_then(|it| it.get()).zip(*delivery)
+                    && self.sessions.hold(&delivery, timeout_ms)
+                    && mode == AckMode::Auto
                 {
-                    self.sessions.hold(&delivery, timeout_ms);
-                    if mode == AckMode::Auto {
-                        self.accept(&delivery);
-                    }
+                    self.accept(&delivery);
                 }
             }
             Event::Done { session, token, .. } if Some(*session) == self.own_session() => {
@@ -473,6 +492,9 @@ impl WorkerLink {
             } => {
                 self.sessions.forget(*session, *queue, positions);
                 self.sessions.timed_out(*session, *consumer);
+                if let Some(release) = HandOffStore::release_of(*queue, positions) {
+                    self.journal.add(*session, PortableCommand::Other(release));
+                }
             }
             _ => {}
         }
@@ -509,6 +531,7 @@ impl WorkerLink {
             (Command::Commit { .. }, Ok(_)) => {
                 for (queue, positions) in request.settled {
                     self.sessions.forget(session, queue, positions.as_slice());
+                    self.hand_offs.settled(queue, positions.as_slice());
                 }
             }
             (Command::End { .. }, _) => {
@@ -562,6 +585,15 @@ impl WorkerLink {
             let barrier = WorkerCommand::Barrier { token }.into();
             self.journal.add(session, PortableCommand::Other(barrier));
         }
+        let (has_commands, delay) = (
+            !self.journal.unsent.is_empty(),
+            self.timeout / BARRIERS_PER_TIMEOUT,
+        );
+        if let Some(session) = self.own_session().filter(|_| self.is_open())
+            && let Some(receipt) = self.hand_offs.take_receipt(has_commands, delay, now)
+        {
+            self.journal.add(session, PortableCommand::Other(receipt));
+        }
         while self.is_open()
             && (!self.journal.unsent.is_empty() || self.questions.sent < self.questions.asked)
         {
@@ -572,39 +604,26 @@ impl WorkerLink {
     }
 
     fn send_commands(&mut self, changed: Index) {
-        let expected = self.journal.unsent.len().min(FRAME_BYTES / COMMAND_BYTES);
-        let (mut commands, mut bytes) = (Vec::with_capacity(expected), 0);
-        let mut is_in_transaction = false;
-        while (is_in_transaction || bytes < FRAME_BYTES)
-            && let Some(entry) = self.journal.unsent.pop_front()
-        {
-            match entry.command {
-                PortableCommand::Other(Command::Begin | Command::BeginTooLarge) => {
-                    is_in_transaction = true;
-                }
-                PortableCommand::Other(Command::Commit { .. }) => is_in_transaction = false,
-                _ => {}
-            }
-            bytes += bytes_of(&entry.command);
-            commands.push((entry.session, entry.command));
-        }
+        let next = self.journal.next_commands();
         self.questions.sent = self.questions.sent.max(self.questions.asked);
         let frame = ToCore::Commands {
             changed,
             question: self.questions.sent,
-            numbered: self.journal.numbered,
-            answered: self.committed,
-            commands,
+            numbered: next.numbered,
+            answered: next.answered,
+            commands: next.commands,
         };
         self.frames.push(frame.encode());
         let ToCore::Commands { commands, .. } = frame else {
             unreachable!("it was made above");
         };
+        let topology = self.topology.as_ref().map(|it| &it.copy.topology);
         for (session, command) in commands {
             if let PortableCommand::Other(command) = &command {
                 self.sessions.sent(session, command);
+                self.hand_offs.sent(command);
             }
-            self.journal.sent(session, command);
+            self.journal.sent(session, command, topology);
         }
     }
 }

@@ -165,11 +165,14 @@ impl SessionTable {
             state.options.start = StreamStart::Offset(delivery.position.next());
             return false;
         }
-        self.hold(delivery, ack_timeout_ms);
-        mode == AckMode::Auto
+        self.hold(delivery, ack_timeout_ms) && mode == AckMode::Auto
     }
 
-    pub fn hold(&mut self, delivery: &Delivery, ack_timeout_ms: Option<u64>) {
+    /// Returns `false` for a hand-off, which the [store](crate::hand_offs) holds.
+    pub fn hold(&mut self, delivery: &Delivery, ack_timeout_ms: Option<u64>) -> bool {
+        if delivery.position.is_handed_off() {
+            return false;
+        }
         let holder = Holder {
             consumer: delivery.consumer,
             ack_timeout_ms,
@@ -177,6 +180,7 @@ impl SessionTable {
         };
         let held = &mut self.0.entry(delivery.session).or_default().held;
         held.insert((delivery.queue, delivery.position), holder);
+        true
     }
 
     pub fn forget(&mut self, session: SessionId, queue: QueueId, positions: &[Position]) {

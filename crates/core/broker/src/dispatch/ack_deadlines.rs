@@ -93,10 +93,12 @@ impl AckDeadlines {
 
 impl QueueDispatch {
     fn is_leased(&self, deadline: &AckDeadline) -> bool {
-        matches!(
-            self.outstanding.get(&deadline.position),
-            Some(OutstandingState::Leased { lease, .. }) if *lease == deadline.lease
-        )
+        match self.outstanding.get(&deadline.position) {
+            Some(OutstandingState::Leased { lease, .. }) => *lease == deadline.lease,
+            Some(_) => false,
+            None => (self.hand_offs.as_ref())
+                .is_some_and(|it| it.has_lease(deadline.position, deadline.lease)),
+        }
     }
 
     fn first_ack_deadline(&mut self) -> Option<Millis> {
@@ -161,8 +163,11 @@ impl Dispatch {
             for deadline in due {
                 let holder = (deadline.session, deadline.consumer, deadline.timeout_ms);
                 overdue.entry(holder).or_default().push(deadline.position);
-                let released = DeliveryOutcome::Release;
-                self.return_delivery(id, deadline.position, &released, true, shard_state);
+                // A receiver returns a hand-off itself, since it may have dropped the record meanwhile.
+                if !deadline.position.is_handed_off() {
+                    let released = DeliveryOutcome::Release;
+                    self.return_delivery(id, deadline.position, &released, true, shard_state);
+                }
             }
             for ((session, consumer, timeout_ms), positions) in overdue {
                 self.credit(consumer, Credit::Set(0), shard_state);

@@ -94,6 +94,11 @@ impl Dispatch {
             // Readers of a stream may still wait for a load.
             return self.keep(id, queue, false);
         }
+        let mut hand_off_expiry = None;
+        if queue.hand_offs.is_some() {
+            self.serve_hand_offs(id, &mut queue, known, now, effects);
+            hand_off_expiry = queue.hand_off_expiry();
+        }
         let loading = self.loading.max(self.stalled.len() + self.waiting.len());
         let ahead_bytes_max = AHEAD_BYTES_MAX.min(self.pending_loads.share_of(loading));
         let delivered_before = queue.counters.deliveries.delivered;
@@ -163,7 +168,7 @@ impl Dispatch {
         let expiry = may_expire.then(|| step.head_expiry(&queue)).flatten();
         let expiry = expiry.filter(|at| !waits_for_removals || *at > now);
         let delayed = queue.delayed.first().map(|(at, _)| *at);
-        let check = expiry.into_iter().chain(delayed).min();
+        let check = expiry.into_iter().chain(delayed.or(hand_off_expiry)).min();
         let must_go_on = step.is_over() || !queue.consumers.parked.has_evaluated_all(known);
         self.spent += step.cost(events_before, bytes_before, receivers);
         if check != queue.check {

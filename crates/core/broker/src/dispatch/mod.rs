@@ -30,6 +30,7 @@ mod drains;
 mod expiry_sweep;
 mod filters;
 mod group_leases;
+mod hand_offs;
 mod history_entries;
 mod lag;
 mod leads;
@@ -77,6 +78,7 @@ use expiry_sweep::ExpirySweep;
 pub(crate) use filters::FilterEvaluator;
 use group_leases::GroupLeases;
 pub(crate) use group_leases::LeaseContext;
+use hand_offs::HandOffTotals;
 use lag::DeliveryLag;
 use leads::FloodLeads;
 pub(crate) use leads::LeadTarget;
@@ -149,6 +151,7 @@ pub struct Dispatch {
     /// The queues that refuse messages when they are full.
     refusing: IdMap<QueueId, IncomingMessages>,
     moved: MovedMessages,
+    hand_offs: HandOffTotals,
     /// Sums over deleted queues.
     removed: QueueCounters,
     pub(crate) drops: DropCounters,
@@ -191,6 +194,7 @@ impl Dispatch {
             sweep: ExpirySweep::IDLE,
             refusing: IdMap::default(),
             moved: MovedMessages::default(),
+            hand_offs: HandOffTotals::default(),
             removed: QueueCounters::default(),
             drops: DropCounters::default(),
         }
@@ -286,6 +290,9 @@ impl Dispatch {
             return;
         };
         self.removed.add(&state.counters);
+        if let Some(own) = &state.hand_offs {
+            self.end_hand_offs(queue, own, effects);
+        }
         self.set_mark_check(queue, &mut state, None);
         let ack_check = state.ack_deadlines.and_then(|deadlines| deadlines.check);
         if let Some(at) = ack_check {

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::ack_deadlines::AckDeadlines;
 use super::consumer_list::ConsumerList;
 use super::delivery_marks::DeliveryMarks;
+use super::hand_offs::QueueHandOffs;
 use super::lease_ages::{LeaseAges, LeaseGeneration};
 use super::length_limits::MessageTotals;
 use super::memory::DeliveryCharges;
@@ -36,7 +37,7 @@ pub(super) struct QueueDispatch {
     /// The outstanding positions that are delayed.
     pub delayed_totals: MessageTotals,
     pub outstanding: IdMap<Position, OutstandingState>,
-    /// The outstanding positions that are leased.
+    /// The outstanding positions and the hand-offs that are leased.
     pub leases: LeaseAges,
     pub charges: Option<Box<DeliveryCharges>>,
     /// Whether `charges` pauses a session for lack of memory.
@@ -87,8 +88,10 @@ pub(super) struct QueueDispatch {
     pub transient_scan: Option<Box<Frontier>>,
     /// Created when the first message in a group is found.
     pub message_groups: Option<Box<MessageGroups>>,
-    /// Without the stored messages, which the shard state counts.
+    /// Of the stored messages it has only the hand-offs. The shard state counts the others.
     pub counters: QueueCounters,
+    /// Only for an exclusive queue at a worker.
+    pub hand_offs: Option<Box<QueueHandOffs>>,
     /// Only for streams.
     pub readers: Option<Box<StreamReaders>>,
     /// Created with the first delivery that has one.

@@ -19,7 +19,7 @@ impl Dispatch {
             });
         };
         Some(QueueStatus {
-            ready: state.ready(known),
+            ready: state.ready(known) + state.waiting_hand_offs(),
             unsettled: state.leases.total() + u64::from(state.prepared),
             delayed: state.delayed.len() as u64,
             undelivered: state.undelivered.messages,
@@ -32,13 +32,11 @@ impl Dispatch {
         let status = self.status(queue, shard_state)?;
         let known = shard_state.queue(queue)?;
         let state = self.queues.get(&queue);
-        let counters = state.map(|state| state.counters);
+        let mut counters = state.map(|state| state.counters).unwrap_or_default();
+        counters.stored.add(&known.stored());
         Some(QueueReport {
             status,
-            counters: QueueCounters {
-                stored: known.stored(),
-                ..counters.unwrap_or_default()
-            },
+            counters,
             has_waiting_consumer: state
                 .is_some_and(|state| state.consumers.has_waiting_receivers()),
             held: state.and_then(|state| state.leases.oldest()),

@@ -22,7 +22,7 @@ impl Dispatch {
         let unsettled_bytes = unsettled_bytes.min(body_bytes);
         let undelivered_bytes = state.map_or(0, |state| state.undelivered.body_bytes);
         let dispatch_bytes = state.map_or(0, |state| state.memory_bytes());
-        Some(QueueSizes {
+        let mut sizes = QueueSizes {
             body_bytes,
             unsettled_bytes,
             undelivered_bytes: undelivered_bytes.min(body_bytes - unsettled_bytes),
@@ -31,7 +31,9 @@ impl Dispatch {
             memory_bytes: size_of::<QueueState>() as u64
                 + measurement.memory_bytes
                 + dispatch_bytes,
-        })
+        };
+        self.add_hand_off_sizes(queue, &mut sizes);
+        Some(sizes)
     }
 }
 
@@ -43,7 +45,7 @@ impl QueueDispatch {
         let (count, bytes) = leased.fold((0, 0), |(count, bytes), (position, _)| {
             (count + 1, bytes + known.body_size(*position))
         });
-        let total = u128::from(bytes) * u128::from(self.leases.total());
+        let total = u128::from(bytes) * u128::from(self.stored_leases());
         total.checked_div(count).unwrap_or(0) as u64
     }
 

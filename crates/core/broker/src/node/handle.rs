@@ -3,7 +3,6 @@
 use super::batch_context::{BatchContext, ShardWrites};
 use super::branches::preparation_of;
 use super::pending_barriers::AfterRemovals;
-use super::publish_notes::is_numbered;
 use super::{MACHINE_VERSION_FOURTH, Node};
 use crate::command_batch::{
     AnnotatedOutcome, Command, CommandBatch, DeliveryOutcome, MessageCopies,
@@ -61,10 +60,14 @@ impl Node {
         let mut commands = commands.into_iter();
         while let Some((session, command)) = commands.next() {
             if let Some(numbers) = &mut numbers
-                && is_numbered(&command, &context)
+                && let Command::Publish { copies, .. } = &command
+                && let Some(copy) = copies[ShardId::LOG]
             {
-                self.execute_numbered(session, command, numbers, &mut context);
-                continue;
+                if context.transaction.is_none() {
+                    self.execute_numbered(session, command, numbers, &mut context);
+                    continue;
+                }
+                self.note_transacted(copy, numbers, &mut context);
             }
             if let Some(refusal) = self.refusal_of(&command, commands.as_slice(), &mut context) {
                 self.refuse(session, command, refusal, &mut commands, &mut context);
@@ -92,6 +95,9 @@ impl Node {
         self.serve_takes(&mut context);
         for shard in self.shards.values_mut() {
             context.writes[shard.id].flush(shard, now, context.effects);
+        }
+        if numbers.is_some() {
+            self.end_logged_publishes();
         }
         self.add_backlog(backlog);
     }
@@ -217,6 +223,9 @@ impl Node {
             self.record_settlement(session, (queue, positions), outcome);
         }
         let shard = self.shard(queue);
+        if session.worker().is_some() {
+            (shard.dispatch).settle_hand_offs(session, (queue, positions), outcome, &shard.state);
+        }
         shard
             .dispatch
             .settle(session, queue, positions, outcome, &shard.state);

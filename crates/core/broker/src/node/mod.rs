@@ -53,6 +53,7 @@ mod extras;
 mod forgotten;
 mod full_namespaces;
 mod full_queues;
+mod hand_offs;
 mod handle;
 mod history;
 mod incoming_keys;

@@ -37,12 +37,13 @@ impl Node {
     }
 
     pub(super) fn measure(&self, queue: QueueId) -> Option<CommandAnswer> {
-        let known = self.shards[queue.shard()].state.queue(queue)?;
-        let measurement = known.measure();
+        let shard = &self.shards[queue.shard()];
+        let messages = shard.state.queue(queue)?.message_count();
+        let sizes = self.queue_sizes(queue)?;
         Some(CommandAnswer::Measured {
-            messages: known.message_count(),
-            body_bytes: measurement.body_bytes(),
-            persistent: measurement.persistent(),
+            messages: messages + shard.dispatch.hand_offs_in(queue),
+            body_bytes: sizes.body_bytes,
+            persistent: (sizes.persistent, sizes.persistent_bytes),
         })
     }
 

@@ -172,6 +172,7 @@ impl Node {
                 .take(|removal| removal.queue == queue && dispatch.is_undelivered(removal));
         }
         shard.dispatch.purge(queue, &shard.state)
+            + shard.dispatch.purge_hand_offs(queue, &shard.state)
     }
 
     /// Tries those dead letters again whose obstacles may be gone.

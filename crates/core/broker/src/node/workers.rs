@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::batch_context::BatchContext;
+use super::hand_offs::HandOffProgress;
 use super::{MACHINE_VERSION_SIXTH, Node};
 use crate::event::{CommandAnswer, Event};
 use crate::id::{ConsumerId, Index, QueueId, ReactorId, SessionId, ShardId, Token};
@@ -16,7 +17,8 @@ const CHECKED_MAX: usize = 8;
 #[derive(Default)]
 pub(super) struct WorkerProgress {
     /// Their end is decided, and their removal is not.
-    ending: BTreeSet<ReactorId>,
+    pub ending: BTreeSet<ReactorId>,
+    pub hand_offs: HandOffProgress,
     /// Other clients must wait until this entry is applied.
     resumed_at: Index,
 }
@@ -110,6 +112,11 @@ impl Node {
             WorkerCommand::Barrier { token } => {
                 self.defer_for_worker(WorkerJob::Barrier(session, token));
             }
+            WorkerCommand::HandOff(command) => {
+                if let Some(worker) = session.worker() {
+                    self.execute_hand_off(worker, command, context);
+                }
+            }
         }
     }
 
@@ -152,6 +159,7 @@ impl Node {
             WorkerJob::Remove(worker) if self.is_ending_sessions_at(*worker) => return Some(job),
             WorkerJob::Remove(worker) => {
                 self.workers.ending.remove(worker);
+                self.end_hand_offs_of(*worker, context.effects);
                 context.fact(ShardId::LOG, WorkerFact::Removed(*worker).into());
             }
             WorkerJob::Resume { .. } if !self.workers.ending.is_empty() => return Some(job),

@@ -186,16 +186,22 @@ impl PublishNotes {
         out.put_number(self.unstored.len() as u64);
         for (number, answer) in &self.unstored {
             out.put_number(*number);
-            out.put_flag(*answer == Unstored::Refused);
+            out.put_u8(match answer {
+                Unstored::Unroutable => 0,
+                Unstored::Refused => 1,
+                Unstored::HandedOff => 2,
+            });
         }
     }
 
     pub fn decode(reader: &mut ByteReader<'_>) -> Result<PublishNotes, Undecodable> {
         let (through, mut unstored) = (reader.number()?, Vec::new());
         for _ in 0..reader.count()? {
-            unstored.push(match (reader.number()?, reader.flag()?) {
-                (number, true) => (number, Unstored::Refused),
-                (number, false) => (number, Unstored::Unroutable),
+            unstored.push(match (reader.number()?, reader.u8()?) {
+                (number, 0) => (number, Unstored::Unroutable),
+                (number, 1) => (number, Unstored::Refused),
+                (number, 2) => (number, Unstored::HandedOff),
+                _ => return Err(Undecodable("note of a publish")),
             });
         }
         Ok(PublishNotes { through, unstored })

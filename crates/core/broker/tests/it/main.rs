@@ -15,6 +15,7 @@ mod extended_records;
 mod filtering;
 mod fuzz_corpus;
 mod golden;
+mod hand_offs;
 mod intake;
 mod invalid_commands;
 mod jobs;

@@ -256,6 +256,7 @@ impl ScriptWorld {
                         | CommandAnswer::OldestTime(_)
                         | CommandAnswer::Bookmark(_)
                         | CommandAnswer::Changes(_)
+                        | CommandAnswer::HandOff(_)
                         | CommandAnswer::StreamBounds(_)
                         | CommandAnswer::QueueBookmarks(_)
                         | CommandAnswer::Retained(_)),

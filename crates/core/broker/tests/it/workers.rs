@@ -12,12 +12,12 @@ use broker::workers::{HeldDeliveries, PublishNotes, PublishNumbers, Unstored, Wo
 
 use super::test_node::{TestNode, queue};
 
-const WORKER: ReactorId = ReactorId::new(512);
-const SERVED: SessionId = SessionId::new(1, WORKER, 1);
-const OTHER: SessionId = SessionId::new(1, WORKER, 2);
-const CARRIED: SessionId = SessionId(1);
+pub const WORKER: ReactorId = ReactorId::new(512);
+pub const SERVED: SessionId = SessionId::new(1, WORKER, 1);
+pub const OTHER: SessionId = SessionId::new(1, WORKER, 2);
+pub const CARRIED: SessionId = SessionId(1);
 
-fn with_worker() -> TestNode {
+pub fn with_worker() -> TestNode {
     let mut test = TestNode::new();
     test.node.set_replicated();
     test.node.admit_workers();
@@ -46,7 +46,7 @@ fn resume(test: &mut TestNode) {
     assert!(!test.node.is_deleting_outlived());
 }
 
-fn exclusive(name: &str, owner: SessionId) -> QueueSpec {
+pub fn exclusive(name: &str, owner: SessionId) -> QueueSpec {
     QueueSpec {
         owner: Some(owner),
         ..QueueSpec::new(name, Durability::Volatile)

@@ -8,7 +8,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::topology::Topology;
 use store::Rng;
 
-use super::judge::{LIMITED, MessageId, Promise, STREAM, ServedJudge, WORK};
+use super::judge::{FANOUT, LIMITED, MessageId, Promise, STREAM, ServedJudge, WORK};
 use crate::failure::{SimResult, ensure};
 
 const CHANNEL: ChannelNumber = ChannelNumber(1);
@@ -176,6 +176,9 @@ impl ServedClient {
                 self.acks_automatically = rng.below(2) == 0;
                 self.consume(&own);
                 self.request(client::bind(&own, "amq.direct", &own));
+                if kind == Subscription::Exclusive {
+                    self.request(client::bind(&own, "amq.fanout", ""));
+                }
             }
             ClientRole::Subscriber(Subscription::DirectReplies) => {
                 self.acks_automatically = true;
@@ -250,8 +253,12 @@ impl ServedClient {
                 self.role,
                 ClientRole::Consumer { queue: WORK } | ClientRole::Getter
             );
-            let (is_rejected, requeue) =
-                (is_work && rng.below(3) == 0, !is_calm && rng.below(3) > 0);
+            let is_exclusive = self.role == ClientRole::Subscriber(Subscription::Exclusive);
+            let is_rejected = (is_work || is_exclusive) && rng.below(3) == 0;
+            let requeue = !is_calm && rng.below(3) > 0;
+            if is_exclusive && is_rejected && requeue {
+                judge.counters.count("requeue in an exclusive queue");
+            }
             let method = match is_rejected {
                 true => Method::BasicReject {
                     delivery_tag: DeliveryTag(tag),
@@ -275,16 +282,13 @@ impl ServedClient {
             ClientRole::Publisher { has_confirms } => {
                 while self.unconfirmed.len() < UNCONFIRMED_MAX && rng.below(3) == 0 {
                     let queue = judge.choose_queue(rng);
-                    // Without confirms, nobody learns of a refusal.
-                    let promise = if has_confirms || queue == LIMITED {
-                        Promise::Awaited
-                    } else {
-                        Promise::WhileOpen
-                    };
-                    let message = self.publish(queue, promise, judge, rng);
                     if has_confirms {
-                        self.unconfirmed
-                            .insert(self.published, (message, self.term));
+                        self.publish_confirmed(queue, judge, rng);
+                    } else if queue == LIMITED {
+                        // Without confirms, nobody learns of a refusal.
+                        self.publish(queue, Promise::Awaited, judge, rng);
+                    } else {
+                        self.publish(queue, Promise::WhileOpen, judge, rng);
                     }
                 }
             }
@@ -345,6 +349,12 @@ impl ServedClient {
         self.script.push_back(("connection.close", bytes));
     }
 
+    /// Its channel must have confirms.
+    pub fn publish_confirmed(&mut self, queue: usize, judge: &mut ServedJudge, rng: &mut Rng) {
+        let message = self.publish(queue, Promise::Awaited, judge, rng);
+        (self.unconfirmed).insert(self.published, (message, self.term));
+    }
+
     fn publish(
         &mut self,
         queue: usize,
@@ -356,7 +366,7 @@ impl ServedClient {
         let method = Method::BasicPublish {
             exchange: judge.queues[queue].exchange,
             routing_key: &judge.queues[queue].name,
-            mandatory: true,
+            mandatory: queue != FANOUT,
             immediate: false,
         };
         let properties = if rng.below(2) == 0 { PERSISTENT } else { PLAIN };

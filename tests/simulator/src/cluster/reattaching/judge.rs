@@ -16,6 +16,8 @@ pub(super) const WORK: usize = 0;
 pub(super) const SINGLE: usize = 1;
 pub(super) const LIMITED: usize = 2;
 pub(super) const STREAM: usize = 3;
+/// Stands for all exclusive queues, which are bound to one exchange.
+pub(super) const FANOUT: usize = 4;
 
 /// They ascend in the order of sending.
 pub(super) type MessageId = usize;
@@ -59,8 +61,8 @@ pub(super) struct ServedJudge {
     /// The messages before it were judged in earlier rounds.
     first_of_round: MessageId,
     open: BTreeSet<ClientNumber>,
-    /// The consumers of the stream, each with the first message that it must get.
-    readers: BTreeMap<ClientNumber, MessageId>,
+    /// The consumers of the stream and of the fan-out, each with the first message that it must get.
+    readers: BTreeMap<(usize, ClientNumber), MessageId>,
     /// By receiver and publisher.
     last_received: BTreeMap<(ClientNumber, ClientNumber), MessageId>,
     suspicions: Vec<([ClientNumber; 2], String)>,
@@ -80,8 +82,10 @@ impl JudgedQueue {
 impl ServedJudge {
     pub fn new() -> ServedJudge {
         let shared = ["work", "single", "limited", "stream"];
+        let mut queues = Vec::from(shared.map(|name| JudgedQueue::new(name, "")));
+        queues.push(JudgedQueue::new("fan-out", "amq.fanout"));
         ServedJudge {
-            queues: shared.map(|name| JudgedQueue::new(name, "")).into(),
+            queues,
             ..ServedJudge::default()
         }
     }
@@ -97,8 +101,12 @@ impl ServedJudge {
     pub fn subscribed(&mut self, client: ClientNumber, kind: Subscription, name: &str) {
         let exchange = match kind {
             Subscription::Stream => {
-                self.readers.insert(client, self.messages.len());
+                self.readers.insert((STREAM, client), self.messages.len());
                 return;
+            }
+            Subscription::Exclusive => {
+                self.readers.insert((FANOUT, client), self.messages.len());
+                "amq.direct"
             }
             // An earlier consumer may have taken its messages, or may end it.
             Subscription::Volatile if self.queues.iter().any(|it| it.name == name) => return,
@@ -126,6 +134,14 @@ impl ServedJudge {
     pub fn is_abandoned(&self, name: &str) -> bool {
         self.queues.iter().any(|queue| {
             matches!(queue.subscriber, Some((client, Subscription::AutoDelete)) if !self.open.contains(&client))
+                && queue.name == name
+        })
+    }
+
+    /// Whether an open connection consumes its own queue of this name.
+    pub fn is_subscribed(&self, name: &str) -> bool {
+        self.queues.iter().any(|queue| {
+            matches!(queue.subscriber, Some((client, Subscription::Exclusive)) if self.open.contains(&client))
                 && queue.name == name
         })
     }
@@ -192,7 +208,7 @@ impl ServedJudge {
         };
         let is_new = message.receivers.insert(client);
         for &keeper in &message.keepers {
-            if message.queue != STREAM || keeper == client {
+            if ![STREAM, FANOUT].contains(&message.queue) || keeper == client {
                 suspect(keeper, "is delivered again");
             }
         }
@@ -213,6 +229,7 @@ impl ServedJudge {
             Some((_, Subscription::DirectReplies)) => self.counters.count("direct reply"),
             Some((_, Subscription::Volatile)) => self.counters.count("volatile delivery"),
             None if message.queue == STREAM => self.counters.count("stream delivery"),
+            None if message.queue == FANOUT => self.counters.count("fan-out"),
             _ => {}
         }
         Ok(())
@@ -244,12 +261,14 @@ impl ServedJudge {
             }
             Promise::Refused => false,
         };
-        let lacks = |client| self.open.contains(client) && !message.receivers.contains(client);
+        let lacks = |client| self.open.contains(client) && !message.keepers.contains(client);
         is_due
             && match &self.queues[message.queue].subscriber {
-                Some((subscriber, _)) => lacks(subscriber) && message.receivers.is_empty(),
-                None if message.queue == STREAM => {
-                    (self.readers.iter()).any(|(reader, first)| *first <= id && lacks(reader))
+                Some((subscriber, _)) => lacks(subscriber) && message.keepers.is_empty(),
+                None if [STREAM, FANOUT].contains(&message.queue) => {
+                    let own = (message.queue, 0)..(message.queue + 1, 0);
+                    (self.readers.range(own))
+                        .any(|((_, reader), first)| *first <= id && lacks(reader))
                 }
                 None => message.receivers.is_empty(),
             }

@@ -31,18 +31,20 @@ use topology::SentFrames;
 const REGRESSION_SEEDS: [u64; 2] = [26, 47];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 16] = [
+const EXPECTED: [&str; 18] = [
     "closed in doubt",
     "closed with its worker",
     "commit",
     "confirm",
     "direct reply",
+    "fan-out",
     "get",
     "kill of the leader",
     "negative confirm",
     "outlasted a lead",
     "planned handover",
     "power failure of all",
+    "requeue in an exclusive queue",
     "second election",
     "stream delivery",
     "volatile delivery",

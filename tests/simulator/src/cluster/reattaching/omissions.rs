@@ -22,6 +22,9 @@ pub(super) enum Omission {
     StreamsContinue,
     TemporaryQueuesKeepMessages,
     AbandonedQueuesAreDeleted,
+    NotedHandOffsAreRepeated,
+    ReceivedHandOffsAreKnown,
+    HandOffsStayHeld,
     RequestsAreRepeated,
     DoubtCloses,
     LeadWaits,
@@ -30,7 +33,7 @@ pub(super) enum Omission {
 }
 
 impl Omission {
-    pub const ALL: [Omission; 17] = [
+    pub const ALL: [Omission; 20] = [
         Omission::ExecutedPublishesAreNoted,
         Omission::RefusedPublishesAreNoted,
         Omission::OtherPublishesAreSentAgain,
@@ -43,6 +46,9 @@ impl Omission {
         Omission::StreamsContinue,
         Omission::TemporaryQueuesKeepMessages,
         Omission::AbandonedQueuesAreDeleted,
+        Omission::NotedHandOffsAreRepeated,
+        Omission::ReceivedHandOffsAreKnown,
+        Omission::HandOffsStayHeld,
         Omission::RequestsAreRepeated,
         Omission::DoubtCloses,
         Omission::LeadWaits,
@@ -59,7 +65,8 @@ impl Omission {
                 &["is lost"]
             }
             Omission::DeliveriesStayHeld => &["is delivered again"],
-            Omission::AcksAreRepeated | Omission::RequeuesAreNotClaimed => &["messages are left"],
+            Omission::AcksAreRepeated => &["messages are left"],
+            Omission::RequeuesAreNotClaimed => &["messages are left", "is lost"],
             Omission::ConsumersAreAttached => {
                 &["is lost", "messages are left", "is returned", "NOT_FOUND"]
             }
@@ -67,11 +74,13 @@ impl Omission {
             Omission::ActiveConsumerStays => &["second active consumer"],
             Omission::StreamsContinue => &["of stream is lost"],
             Omission::AbandonedQueuesAreDeleted => &["is left"],
+            Omission::ReceivedHandOffsAreKnown => &["is delivered again"],
+            Omission::NotedHandOffsAreRepeated | Omission::HandOffsStayHeld => &["is lost"],
             Omission::RequestsAreRepeated => &["waits for"],
             Omission::DoubtCloses => &["waits for", "volatile"],
             Omission::LeadWaits => &["ends without need"],
             Omission::TopologyIsAsked | Omission::LeaseHoldersAreWarned => {
-                &["is returned", "NOT_FOUND"]
+                &["is returned", "NOT_FOUND", "of fan-out is lost"]
             }
         }
     }
@@ -99,6 +108,11 @@ impl Tampering {
                 Omission::OtherPublishesAreSentAgain => notes.through += 1_000,
                 _ => {}
             }
+        }
+        if let (CoreNews::Repeat(numbers), Omission::NotedHandOffsAreRepeated) =
+            (&mut frame.news, omitted)
+        {
+            numbers.clear();
         }
         if omitted == Omission::LeaseHoldersAreWarned {
             self.hide_warning(&mut frame.news);
@@ -150,7 +164,16 @@ impl Tampering {
             ToCore::Topology(TopologyRequest::Renew { warning, .. }) => {
                 *warning = self.warning.max(*warning);
             }
-            ToCore::Hello { .. } | ToCore::Drained | ToCore::Reports(_) | ToCore::Topology(_) => {}
+            ToCore::HandOffs(table) => match omitted {
+                Omission::ReceivedHandOffsAreKnown => table.received.clear(),
+                Omission::HandOffsStayHeld => table.copies.clear(),
+                _ => {}
+            },
+            ToCore::Repeated { .. }
+            | ToCore::Hello { .. }
+            | ToCore::Drained
+            | ToCore::Reports(_)
+            | ToCore::Topology(_) => {}
         }
         frame.encode()
     }

@@ -36,7 +36,7 @@ const POPULATION: [(ClientRole, usize); 14] = [
     (ClientRole::Transactor, 1),
     (ClientRole::Getter, 1),
     (ClientRole::Purger, 1),
-    (ClientRole::Subscriber(Subscription::Exclusive), 1),
+    (ClientRole::Subscriber(Subscription::Exclusive), 3),
     (ClientRole::Subscriber(Subscription::AutoDelete), 1),
     (ClientRole::Subscriber(Subscription::DirectReplies), 1),
     (ClientRole::Subscriber(Subscription::Stream), 2),
@@ -275,7 +275,7 @@ impl ServedScenario {
     }
 
     /// What the broker should no longer have.
-    fn leftover(&self) -> Option<String> {
+    pub(super) fn leftover(&self) -> Option<String> {
         let node = self.cluster.machines[self.leader()?].engine()?.node();
         let workers = self.hosts.iter().filter(|it| it.worker.is_some()).count();
         if node.workers().len() != workers {
@@ -293,7 +293,8 @@ impl ServedScenario {
                 return Some(format!("queue {name} is left"));
             }
             let is_shared = [WORK, SINGLE, LIMITED].map(|it| self.judge.queues[it].name == name);
-            (is_shared.contains(&true) && status.messages() > 0)
+            let is_consumed = is_shared.contains(&true) || self.judge.is_subscribed(name);
+            (is_consumed && status.messages() > 0)
                 .then(|| format!("messages are left in {name}: {status:?}"))
         })
     }

@@ -1,0 +1,271 @@
+//! What a lead does with hand-offs. The simulation has their receivers, and the elections.
+
+use broker::command_batch::{
+    AckMode, Command, CommandBatch, ConsumerOptions, Credit, DeliveryOutcome, Destination,
+    Exclusivity, Positions, StreamStart,
+};
+use broker::event::{CommandAnswer, Event};
+use broker::hand_off::{HandOffCommand, HandOffEvent};
+use broker::id::{ConsumerId, Position, QueueId, Token};
+use broker::node::MACHINE_VERSION_FIFTH;
+use broker::record::{Envelope, Language};
+use broker::topology::{DeadLetter, QueueOptions, QueueSpec};
+use broker::workers::{PublishNumbers, Unstored, WorkerCommand};
+
+use super::test_node::{TestNode, queue};
+use super::workers::{CARRIED, OTHER, SERVED, WORKER, exclusive, with_worker};
+
+const CONSUMER: ConsumerId = ConsumerId(1);
+const TIMEOUT_MS: u64 = 60_000;
+
+/// A worker that publishes to the exclusive queue of its session `SERVED`.
+struct HandOffTest {
+    test: TestNode,
+    queue: QueueId,
+    published: u64,
+}
+
+impl HandOffTest {
+    fn new(options: QueueOptions, ack_mode: AckMode, credit: Credit) -> HandOffTest {
+        let mut test = with_worker();
+        let spec = QueueSpec {
+            options,
+            ..exclusive("own", SERVED)
+        };
+        let queue = test.fill_queue(SERVED, spec, 0, "");
+        let options = ConsumerOptions {
+            ack_mode,
+            exclusivity: Exclusivity::Shared,
+            priority: 0,
+            filter: None,
+            credit,
+            start: StreamStart::First,
+            ack_timeout_ms: Some(TIMEOUT_MS),
+        };
+        test.done(SERVED, |token| Command::Attach {
+            token,
+            consumer: CONSUMER,
+            queue,
+            options,
+        });
+        HandOffTest {
+            test,
+            queue,
+            published: 0,
+        }
+    }
+
+    fn automatic(options: QueueOptions) -> HandOffTest {
+        HandOffTest::new(options, AckMode::Auto, Credit::Unlimited)
+    }
+
+    fn manual(credit: u32) -> HandOffTest {
+        HandOffTest::new(
+            QueueOptions::default(),
+            AckMode::Manual,
+            Credit::Set(credit),
+        )
+    }
+
+    /// One batch, with a message for each list of queues.
+    fn publish_to(&mut self, messages: &[&[QueueId]], body: &str) -> String {
+        self.test.commands = CommandBatch::of_worker(PublishNumbers {
+            worker: WORKER,
+            last: self.published,
+            answered: 0,
+        });
+        let mut envelope = Envelope::new(Language(1), "", "own", self.test.now);
+        envelope.body = 0..body.len() as u32;
+        for queues in messages {
+            let queues = Vec::from_iter(queues.iter().copied().map(Destination::Queue));
+            self.test.publish(OTHER, None, &envelope, &queues, body);
+            self.published += 1;
+        }
+        self.run()
+    }
+
+    fn publish(&mut self, count: usize) -> String {
+        self.publish_to(&vec![&[self.queue][..]; count], "body")
+    }
+
+    fn send(&mut self, command: impl Into<Command>) -> String {
+        self.test.commands.push(SERVED, command.into());
+        self.run()
+    }
+
+    fn settle(&mut self, number: u64, outcome: DeliveryOutcome) -> String {
+        self.send(Command::Settle {
+            queue: self.queue,
+            positions: Positions::One(Position(1 << 62 | number)),
+            outcome,
+        })
+    }
+
+    fn credit(&mut self, count: u32) -> String {
+        let (consumer, credit) = (CONSUMER, Credit::Set(count));
+        self.send(Command::Credit { consumer, credit })
+    }
+
+    fn ready_and_unsettled(&self) -> (u64, u64) {
+        let status = self.test.node.queue_report(self.queue).unwrap().status;
+        (status.ready, status.unsettled)
+    }
+
+    /// The deliveries and answers since the last call. Hand-offs count from 1, and `*` marks a redelivery.
+    fn run(&mut self) -> String {
+        self.test.run();
+        let number = |position: &Position| position.0 as u32;
+        let words = self.test.events.drain(..).filter_map(|event| {
+            Some(match (HandOffEvent::of(&event), &event) {
+                (Some(HandOffEvent::Delivery { copy, get, .. }), _) => {
+                    let way = if get.is_some() { "got" } else { "handed" };
+                    let again = if copy.is_redelivered { "*" } else { "" };
+                    format!("{way} {}{again}", number(&copy.position))
+                }
+                (Some(HandOffEvent::Dropped(_, positions)), _) => {
+                    format!("dropped {:?}", Vec::from_iter(positions.iter().map(number)))
+                }
+                (Some(HandOffEvent::Deleted(_)), _) => "deleted".into(),
+                (Some(HandOffEvent::Noted(number)), _) => format!("noted {number}"),
+                (Some(HandOffEvent::Received(number)), _) => format!("received {number}"),
+                (_, Event::Deliver(delivery)) => format!("logged {}", delivery.position.0),
+                (_, Event::TimedOut { positions, .. }) => format!("late {}", number(&positions[0])),
+                _ => return None,
+            })
+        });
+        Vec::from_iter(words).join(", ")
+    }
+}
+
+fn receipt(count: u64) -> WorkerCommand {
+    WorkerCommand::HandOff(HandOffCommand::Receipt(count))
+}
+
+#[test]
+fn a_hand_off_has_no_log_entry_and_counts_like_a_stored_message() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    let entries = it.test.entries.len();
+    assert_eq!(it.publish(2), "handed 1, handed 2");
+    assert_eq!(it.send(receipt(2)), "received 1, received 2");
+    assert_eq!(it.test.entries.len(), entries);
+    let counters = it.test.node.queue_report(it.queue).unwrap().counters;
+    let counts = [
+        counters.stored.messages,
+        counters.deliveries.delivered,
+        counters.deliveries.acknowledged,
+        counters.methods.settled,
+    ];
+    assert_eq!((counts, it.ready_and_unsettled()), ([2; 4], (0, 0)));
+}
+
+#[test]
+fn a_queue_that_needs_its_messages_in_the_log_takes_no_hand_off() {
+    let changes: [fn(&mut QueueOptions); 5] = [
+        |it| it.messages_max = Some(5),
+        |it| it.body_bytes_max = Some(500),
+        |it| it.priority_max = Some(1),
+        |it| it.message_ttl_ms = Some(0),
+        |it| {
+            it.dead_letter = Some(DeadLetter {
+                address: "dead".into(),
+                key: None,
+                persistent_only: false,
+                create_queue: false,
+            });
+        },
+    ];
+    for change in changes {
+        let mut options = QueueOptions::default();
+        change(&mut options);
+        let delivered = HandOffTest::automatic(options.clone()).publish(1);
+        assert!(delivered.starts_with("logged"), "{options:?}: {delivered}");
+    }
+}
+
+#[test]
+fn a_cluster_of_the_fifth_version_has_no_event_about_hand_offs() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    it.test.node.set_machine_version(MACHINE_VERSION_FIFTH);
+    assert_eq!(it.publish(1), "logged 0");
+    assert_eq!(it.send(Command::End { token: None }), "");
+}
+
+#[test]
+fn no_hand_off_overtakes_a_logged_message_that_its_receiver_may_lack() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    let (own, shared) = (it.queue, it.test.fill_queue(CARRIED, queue("q"), 0, ""));
+    let delivered = it.publish_to(&[&[own], &[own, shared], &[own]], "");
+    assert_eq!(delivered, "noted 1, handed 1, logged 0, logged 1");
+    let notes = &it.test.node.workers()[&WORKER].notes;
+    assert_eq!(notes.unstored, [(1, Unstored::HandedOff)]);
+    it.test.checkpoint();
+    it.test.compare_with_replay();
+    assert_eq!(it.publish(1), "logged 2");
+    it.send(Command::Settle {
+        queue: own,
+        positions: Positions::Many([0, 1, 2].map(Position).into()),
+        outcome: DeliveryOutcome::Accept,
+    });
+    assert_eq!(it.publish(1), "handed 2");
+}
+
+#[test]
+fn a_returned_hand_off_precedes_the_backlog() {
+    let mut it = HandOffTest::manual(3);
+    assert!(it.publish(4).ends_with("handed 1, handed 2, handed 3"));
+    let reject = DeliveryOutcome::Reject {
+        fallback: None,
+        cause: None,
+    };
+    it.settle(3, DeliveryOutcome::Release);
+    it.settle(2, reject);
+    it.settle(1, DeliveryOutcome::Release);
+    assert_eq!(it.ready_and_unsettled(), (3, 0));
+    assert_eq!(it.test.node.queue_sizes(it.queue).unwrap().body_bytes, 12);
+    let get = Command::Get {
+        token: Token(9),
+        queue: it.queue,
+        holder: ConsumerId(2),
+        ack_mode: AckMode::Auto,
+        ack_timeout_ms: None,
+    };
+    assert_eq!(it.send(get), "got 1*");
+    assert_eq!(it.credit(5), "handed 3*, logged 0");
+    assert_eq!(it.ready_and_unsettled(), (0, 2));
+    let counters = it.test.node.queue_report(it.queue).unwrap().counters;
+    assert_eq!((counters.rejected, counters.deliveries.redelivered), (1, 2));
+}
+
+#[test]
+fn the_receiver_is_told_of_each_hand_off_that_leaves_without_it() {
+    let options = QueueOptions {
+        message_ttl_ms: Some(1_000),
+        ..QueueOptions::default()
+    };
+    let mut it = HandOffTest::new(options, AckMode::Manual, Credit::Set(3));
+    it.publish(3);
+    it.settle(1, DeliveryOutcome::Release);
+    let queue = it.queue;
+    let purged = it
+        .test
+        .done(CARRIED, |token| Command::Purge { token, queue });
+    assert_eq!(purged, Some(Ok(CommandAnswer::Purged { messages: 1 })));
+    assert_eq!(it.settle(2, DeliveryOutcome::Release), "dropped [1]");
+    it.test.tick(1_000);
+    assert_eq!(it.run(), "dropped [2]");
+    it.test.tick(TIMEOUT_MS);
+    assert_eq!((&*it.run(), it.ready_and_unsettled()), ("late 3", (0, 1)));
+    assert_eq!(it.send(Command::End { token: None }), "deleted");
+}
+
+#[test]
+fn a_receiver_that_keeps_or_awaits_too_much_gets_its_messages_through_the_log() {
+    let body = "x".repeat(400 << 10);
+    let handed = |it: &mut HandOffTest| {
+        let own = [it.queue];
+        (0..9).position(|_| !it.publish_to(&[&own], &body).contains("handed"))
+    };
+    assert_eq!(handed(&mut HandOffTest::manual(100)), Some(2));
+    let mut silent = HandOffTest::automatic(QueueOptions::default());
+    assert_eq!(handed(&mut silent), Some(5));
+}
