@@ -113,6 +113,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     ) -> EventLoop<E, C, A> {
         EventLoop {
             commands: CommandBatch::charging(engine.topology().work()),
+            memory: ClientMemory::new(engine.topology().memory()),
             engine,
             connections,
             internal_events: Vec::new(),
@@ -131,7 +132,6 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             decisions: Decisions::default(),
             shares: InputShares::default(),
             expiries: Expiries::default(),
-            memory: ClientMemory::default(),
             turns: Turns::default(),
             entropy: Box::new(entropy),
         }
@@ -149,7 +149,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
         self.expiries = Expiries::default();
-        self.memory = ClientMemory::default();
+        self.memory = ClientMemory::new(self.engine.topology().memory());
         self.turns = Turns::default();
         if let Some(budget) = self.connections.output_budget_mut() {
             budget.forget_all();

@@ -10,6 +10,9 @@
 //! Each line has its own budget, so heavy connections never use up that of light ones. Within a line, users take
 //! turns, and the connections of a user keep their order. So a user gains no time by opening more connections.
 //!
+//! A worker's [transit](broker::memory::WorkerTransit) can be used up before any budget. In the next turn, arrivals then
+//! wait in line, too, and the lines take turns.
+//!
 //! Invariant: the socket of a waiting connection is not read, so its end cannot overtake its frames.
 //!
 //! Caveat: a connection counts as light until its first heavy read.
@@ -71,6 +74,11 @@ pub(crate) struct InputTurns {
     interrupted: Vec<(SessionId, Owner)>,
     /// The connection that [`InputTurns::call_next`] has returned last.
     called: Option<SessionId>,
+    /// Connections have waited for room in this turn, and in the last one.
+    lacks_room: bool,
+    has_lacked_room: bool,
+    /// The number of the line that is served first.
+    first_line: usize,
 }
 
 #[derive(Default)]
@@ -86,7 +94,11 @@ struct Line {
 
 impl InputTurns {
     pub fn begin_turn(&mut self) {
+        self.has_lacked_room = std::mem::take(&mut self.lacks_room);
         self.arrivals_spent = 0;
+        if !self.has_lacked_room {
+            self.first_line = 0;
+        }
         for line in &mut self.lines {
             line.spent = 0;
             if std::mem::take(&mut line.has_served_first) {
@@ -96,6 +108,17 @@ impl InputTurns {
         for (session, owner) in std::mem::take(&mut self.interrupted) {
             self.lines[self.weight(session) as usize].push(session, owner);
         }
+    }
+
+    /// Whether a socket must wait behind those that have found no room.
+    #[inline]
+    pub fn would_overtake(&self, session: SessionId) -> bool {
+        self.has_lacked_room && self.called != Some(session)
+    }
+
+    /// The rest of this turn serves no line.
+    pub fn lack_room(&mut self) {
+        (self.called, self.lacks_room) = (None, !self.waiting.is_empty());
     }
 
     /// Whether the input of a connection may be handled now. If not, [`InputTurns::wait`] must follow.
@@ -146,7 +169,9 @@ impl InputTurns {
     /// Takes the next connection for which this turn has budget. It is admitted until the next call.
     pub fn call_next(&mut self, backlog: u64) -> Option<(SessionId, WaitingInput)> {
         self.called = None;
-        for weight in Weight::ALL {
+        let first = self.first_line;
+        for number in (first..Weight::ALL.len()).chain(0..first) {
+            let weight = Weight::ALL[number];
             while self.is_open(weight, backlog)
                 && let Some(session) = self.lines[weight as usize].pop()
             {
@@ -154,6 +179,9 @@ impl InputTurns {
                     // The socket may turn out to be empty.
                     self.lines[weight as usize].spent += cost::READ;
                     self.called = Some(session);
+                    if self.has_lacked_room {
+                        self.first_line = (number + 1) % Weight::ALL.len();
+                    }
                     return Some((session, input));
                 }
             }
@@ -251,5 +279,28 @@ mod tests {
         assert_eq!(turn(&mut turns, BACKLOG_MAX), [2]);
         assert!(!turns.is_due(BACKLOG_MAX) && turns.is_due(0));
         assert_eq!(turn(&mut turns, 0), [1]);
+    }
+
+    #[test]
+    fn with_room_for_one_read_in_a_turn_all_connections_take_turns() {
+        let mut turns = InputTurns::default();
+        let (sessions, mut reads) = ([0, 1, 2].map(SessionId), [0; 3]);
+        for _ in 0..40 {
+            turns.begin_turn();
+            let mut read = None;
+            for session in sessions {
+                if read.is_none() && turns.admits(session, 0) && !turns.would_overtake(session) {
+                    read = Some(session);
+                } else {
+                    turns.wait(session, None, WaitingInput::InSocket);
+                }
+            }
+            let SessionId(number) = read.unwrap_or_else(|| turns.call_next(0).unwrap().0);
+            // The last one is heavy.
+            turns.count_read(SessionId(number), number / 2 * SHARE, 0);
+            reads[number as usize] += 1;
+            turns.lack_room();
+        }
+        assert!(reads.iter().all(|it| *it >= 9), "{reads:?}");
     }
 }

@@ -295,11 +295,11 @@ impl BrokerEngine {
         self.unsynced_bytes > self.unsynced_limit / 2
     }
 
-    /// Whether more than `bytes_max` wait for the disk. The largest message does not count if it has more than half of
+    /// Whether more than the limit waits for the disk. The largest message does not count if it has more than half of
     /// that: otherwise it would stop all clients until it is written.
     #[inline]
-    pub fn is_disk_behind(&self, bytes_max: usize) -> bool {
-        let bytes_max = bytes_max.min(self.unsynced_limit);
+    pub fn is_disk_behind(&self) -> bool {
+        let bytes_max = self.unsynced_limit;
         let exempt = || {
             let logged = self.unsynced.iter().map(|(_, bytes)| *bytes);
             let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);

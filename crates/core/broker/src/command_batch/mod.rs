@@ -182,11 +182,6 @@ impl CommandBatch {
         (self.transit.get_or_insert_with(|| worker.charge())).set(bytes);
     }
 
-    /// For an owner that keeps the commands in another form.
-    pub fn take_transit(&mut self) -> Option<TransitCharge> {
-        self.transit.take()
-    }
-
     pub(crate) fn head(&self, shard: ShardId, copy: BatchSlot) -> &MessageHead {
         &self.batches[shard][copy.batch as usize].heads[usize::from(copy.slot)]
     }

@@ -31,6 +31,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 mod transit;
+mod upload_turns;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -45,6 +46,7 @@ use holder::HolderSums;
 pub use holder::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 pub use report::{ConnectionMemory, MemoryReport};
 pub use transit::{TransitCharge, WorkerTransit};
+pub use upload_turns::UploadTurns;
 
 /// A lower limit is meant to block publishers, and must not stop consumers.
 pub const MEMORY_LIMIT_MIN: u64 = 64 << 20;
@@ -66,6 +68,7 @@ struct AccountSums {
     /// The number of [`WorkerTransit`]s.
     workers: AtomicU64,
     resident_bytes: AtomicU64,
+    upload_turns: UploadTurns,
     index: Mutex<HolderIndex>,
 }
 
@@ -177,6 +180,11 @@ impl MemoryAccount {
             free = free.min(limit / 256);
         }
         free
+    }
+
+    /// The place of a further line of uploads.
+    pub fn upload_turns(&self) -> UploadTurns {
+        self.0.upload_turns.clone()
     }
 
     /// A new holder for stored objects, or for the buffers of another thread. `user` is an id; it is empty if unknown.

@@ -76,6 +76,10 @@ impl WorkerTransit {
 }
 
 impl TransitCharge {
+    pub fn bytes(&self) -> usize {
+        self.bytes as usize
+    }
+
     pub fn set(&mut self, bytes: usize) {
         // The additions wrap, so this also subtracts.
         let before = std::mem::replace(&mut self.bytes, bytes as u64);

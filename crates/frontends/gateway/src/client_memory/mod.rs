@@ -20,20 +20,18 @@
 #[cfg(test)]
 mod tests;
 mod upload_line;
-mod upload_turns;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use broker::id::SessionId;
 use broker::map::IdMap;
-use broker::memory::{MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
+use broker::memory::{MemoryAccount, MemoryCharge, MemoryHolder, MemoryKind, MemoryShortage};
 
 use crate::clock::SteadyTime;
 pub use upload_line::UPLOAD_STALL_MS;
 pub(crate) use upload_line::UploadVerdict;
 use upload_line::{HeldUploads, LineMember, UploadLine};
-pub(crate) use upload_turns::UploadTurns;
 
 /// The estimate for an entry of a map or for a small allocation, without its text.
 pub const ENTRY_BYTES: usize = 64;
@@ -90,6 +88,7 @@ pub(crate) struct ClientMemory {
 
 struct ClientCharges {
     own: MemoryCharge,
+    input: MemoryCharge,
     upload: MemoryCharge,
     output: MemoryCharge,
     socket_bytes: usize,
@@ -116,6 +115,13 @@ pub(crate) enum ReadVerdict {
 }
 
 impl ClientMemory {
+    pub fn new(account: &MemoryAccount) -> ClientMemory {
+        ClientMemory {
+            line: UploadLine::new(account.upload_turns()),
+            ..ClientMemory::default()
+        }
+    }
+
     pub fn holder(&self, session: SessionId) -> Option<&MemoryHolder> {
         self.clients.get(&session).map(|it| it.own.holder())
     }
@@ -123,6 +129,7 @@ impl ClientMemory {
     pub fn enter(&mut self, session: SessionId, holder: &MemoryHolder, socket_bytes: usize) {
         let charges = ClientCharges {
             own: holder.charge(MemoryKind::Connections, socket_bytes as u64),
+            input: holder.charge(MemoryKind::Input, 0),
             upload: holder.charge(MemoryKind::Uploads, 0),
             output: holder.charge(MemoryKind::Output, 0),
             socket_bytes,
@@ -211,6 +218,9 @@ impl ClientMemory {
         } else if !client.may_read() && self.line.join(session) {
             ReadVerdict::Wait
         } else {
+            if client.awaits_transit() {
+                self.line.await_transit(session);
+            }
             ReadVerdict::Continue
         }
     }
@@ -278,10 +288,13 @@ impl ClientMemory {
     }
 
     /// Takes the connections out of the line that may be read again. `held` are those that the server holds back.
-    pub fn release(&mut self, held: &[SessionId]) -> Vec<SessionId> {
-        let (held, clients) = (self.held_uploads(held), &self.clients);
+    pub fn release(&mut self, held: &[SessionId], is_transit_full: bool) -> Vec<SessionId> {
+        let (mut held, clients) = (self.held_uploads(held), &self.clients);
+        held.is_transit_full = is_transit_full;
         self.line.release(&held, |session| {
-            let client = clients.get(&session).filter(|it| !it.may_read())?;
+            let must_wait =
+                |it: &ClientCharges| is_transit_full && it.is_upload() || !it.may_read();
+            let client = clients.get(&session).filter(|it| must_wait(it))?;
             Some(LineMember {
                 user_bytes: client.own.holder().user_bytes(),
                 unfinished_bytes: client.unfinished_bytes,
@@ -318,6 +331,7 @@ impl ClientMemory {
         HeldUploads {
             sessions,
             crowding: crowding.map(|(session, _)| session),
+            is_transit_full: false,
         }
     }
 }
@@ -328,21 +342,28 @@ impl ClientCharges {
         self.unfinished_bytes = self.unread_bytes + buffered.unfinished;
         let is_upload = self.unfinished_bytes > UPLOAD_BYTES_MIN;
         let upload = if is_upload { self.unfinished_bytes } else { 0 };
-        let own = self.socket_bytes
-            + self.read_ahead_bytes
-            + self.state_bytes
-            + buffered.kept
-            + self.unfinished_bytes
-            - upload;
+        let short = self.read_ahead_bytes + self.unfinished_bytes - upload;
+        let input = if short > FREE_INPUT_BYTES { short } else { 0 };
+        let own = self.socket_bytes + self.state_bytes + buffered.kept + short - input;
         // With the rounding, most reads change no sum.
         self.own.set(own.next_multiple_of(1024) as u64);
+        self.input.set(input.next_multiple_of(1024) as u64);
         self.upload.set(2 * upload as u64);
     }
 
+    fn is_upload(&self) -> bool {
+        self.upload.bytes() > 0
+    }
+
+    fn awaits_transit(&self) -> bool {
+        self.is_upload() && self.own.holder().account().is_transit_full()
+    }
+
     fn may_read(&self) -> bool {
-        let kind = match self.upload.bytes() {
-            0 => MemoryKind::Connections,
-            _ => MemoryKind::Uploads,
+        let kind = if self.is_upload() {
+            MemoryKind::Uploads
+        } else {
+            MemoryKind::Input
         };
         self.unfinished_bytes <= FREE_INPUT_BYTES
             || self

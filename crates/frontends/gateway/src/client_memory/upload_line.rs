@@ -9,13 +9,15 @@
 //! message. So when they *crowd* the memory, no other connection gets the pass, and the largest of them is closed if
 //! another user has waited for [`UPLOAD_STALL_MS`].
 //!
-//! Each event loop has its own line, and all of them [share the pass](super::upload_turns).
+//! Each event loop has its own line, and all of them [share the pass](UploadTurns). Nobody gets it while the
+//! [transit](broker::memory::WorkerTransit) is full.
 
 use std::collections::BTreeMap;
 
 use broker::id::SessionId;
+use broker::memory::UploadTurns;
 
-use super::{FULL_READ_BYTES, SWEEP_MS, UploadTurns};
+use super::{FULL_READ_BYTES, SWEEP_MS};
 
 /// While others wait, the connection with the pass must send 256 KB in this time.
 pub const UPLOAD_STALL_MS: u64 = 10_000;
@@ -35,6 +37,8 @@ pub(crate) struct UploadLine {
     turns: UploadTurns,
     /// A connection would get the pass if another line did not have it.
     awaits_other_line: bool,
+    /// The transit was full when a connection joined, or when the line was last served.
+    awaits_transit: bool,
 }
 
 /// The members of the line whose messages the server does not take now.
@@ -44,6 +48,8 @@ pub(super) struct HeldUploads<'s> {
     pub sessions: &'s [SessionId],
     /// The largest one, if they leave no memory for a further message.
     pub crowding: Option<SessionId>,
+    /// The server takes no upload at all.
+    pub is_transit_full: bool,
 }
 
 impl HeldUploads<'_> {
@@ -77,6 +83,13 @@ struct UploadPass {
 }
 
 impl UploadLine {
+    pub fn new(turns: UploadTurns) -> UploadLine {
+        UploadLine {
+            turns,
+            ..UploadLine::default()
+        }
+    }
+
     #[inline]
     pub fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.pass.is_none()
@@ -92,12 +105,13 @@ impl UploadLine {
         self.awaits_other_line
     }
 
-    pub fn turns(&self) -> &UploadTurns {
-        &self.turns
+    #[inline]
+    pub fn awaits_transit(&self) -> bool {
+        self.awaits_transit && !self.waiting.is_empty()
     }
 
-    pub fn share_turns(&mut self, other: &UploadTurns) {
-        self.turns = other.clone();
+    pub fn turns(&self) -> &UploadTurns {
+        &self.turns
     }
 
     pub fn holds(&self, session: SessionId) -> bool {
@@ -134,6 +148,12 @@ impl UploadLine {
             self.is_due |= self.pass.is_none();
         }
         is_new
+    }
+
+    /// The same while the transit is full.
+    pub(super) fn await_transit(&mut self, session: SessionId) {
+        self.join(session);
+        self.awaits_transit = true;
     }
 
     pub(super) fn leave(&mut self, session: SessionId) {
@@ -217,7 +237,7 @@ impl UploadLine {
         held: &HeldUploads<'_>,
         lack: impl Fn(SessionId) -> Option<LineMember>,
     ) -> Vec<SessionId> {
-        self.is_due = false;
+        (self.is_due, self.awaits_transit) = (false, held.is_transit_full);
         let (mut released, mut first) = (Vec::new(), None);
         for (&session, &ticket) in &self.waiting {
             match lack(session) {
@@ -237,6 +257,7 @@ impl UploadLine {
             Some((is_held, .., session, _)) if !self.turns.ask((!is_held).then_some(session)) => {
                 self.awaits_other_line = true;
             }
+            Some(_) if held.is_transit_full => self.awaits_other_line = false,
             Some((.., session, bytes)) => {
                 released.push(session);
                 self.awaits_other_line = false;
@@ -321,9 +342,10 @@ mod tests {
 
     /// The line of another event loop.
     fn beside(first: &UploadLine, sessions: &[u64]) -> UploadLine {
-        let mut line = line_of(sessions);
-        line.share_turns(first.turns());
-        line
+        UploadLine {
+            turns: first.turns().clone(),
+            ..line_of(sessions)
+        }
     }
 
     #[test]
@@ -348,6 +370,7 @@ mod tests {
         let crowding = HeldUploads {
             sessions: &sessions,
             crowding: Some(sessions[0]),
+            is_transit_full: false,
         };
         for (held, verdict) in [
             (HeldUploads::default(), UploadVerdict::Stalled(sessions[0])),
@@ -368,6 +391,23 @@ mod tests {
             assert_eq!(release(&mut second), [3]);
             assert_eq!(second.turns().held_with(0), 0);
         }
+    }
+
+    #[test]
+    fn a_line_keeps_its_turn_and_gives_no_pass_while_the_transit_is_full() {
+        let mut first = line_of(&[1]);
+        let mut second = beside(&first, &[2]);
+        let full = HeldUploads {
+            is_transit_full: true,
+            ..HeldUploads::default()
+        };
+        for line in [&mut first, &mut second] {
+            assert!(release_with(line, &full).is_empty());
+            assert!(line.awaits_transit() && !line.is_due());
+            assert!((0..1_000).all(|_| tick(line, &full).is_none()));
+        }
+        assert!(release(&mut second).is_empty());
+        assert_eq!(release(&mut first), [1]);
     }
 
     #[test]
@@ -399,6 +439,7 @@ mod tests {
         let held = HeldUploads {
             sessions: &[SessionId(1), SessionId(2)],
             crowding: Some(SessionId(2)),
+            is_transit_full: false,
         };
         assert!(release_with(&mut line, &held).is_empty());
         assert!((0..1_000).all(|_| tick(&mut line, &held).is_none()));

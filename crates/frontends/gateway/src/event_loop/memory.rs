@@ -14,6 +14,8 @@ use crate::output_budget::OutputBudget;
 const UPLOADS: Limit = Limit::set_by("uploads in memory", "limits.memory_bytes");
 /// How often a line of uploads looks whether another one has given up the pass.
 const OTHER_LINE_MS: u64 = 5;
+/// How often input that waits for the transit looks whether that has room.
+const TRANSIT_MS: u64 = 1;
 const STALL_REASON: &str =
     "the message does not arrive, and others need its memory (limits.memory_bytes)";
 const HELD_REASON: &str =
@@ -67,6 +69,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     #[inline]
     pub(super) fn charge_read(&mut self, session: SessionId, consumed: usize, unread: usize) {
+        if let Some(transit) = &self.turns.transit {
+            self.commands.charge_transit(transit);
+        }
         let Some(frontend) = self.frontends.serving(session) else {
             return;
         };
@@ -93,6 +98,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         if self.memory.line.is_due() {
             return Some(self.now);
         }
+        if self.memory.line.awaits_transit() || self.input_awaits_transit() {
+            return Some(self.now.plus(TRANSIT_MS));
+        }
         if self.memory.line.awaits_other_line() {
             return Some(self.now.plus(OTHER_LINE_MS));
         }
@@ -107,9 +115,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             self.memory.next_sweep = now.plus(SWEEP_MS);
             self.sweep();
         }
-        if self.memory.line.is_due() {
-            let held = self.held_uploads();
-            self.turns.continued.extend(self.memory.release(&held));
+        let (line, account) = (&self.memory.line, self.engine.topology().memory());
+        if line.is_due() || line.awaits_transit() && !account.is_transit_full() {
+            let released = (self.memory).release(&self.held_uploads(), account.is_transit_full());
+            self.turns.continued.extend(released);
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::command_batch::CommandBatch;
 use broker::event::Event;
 use broker::id::{NamespaceId, SessionId};
+use broker::memory::TransitCharge;
 use broker::topology::TopologyFact;
 use broker::work::cost;
 
@@ -33,7 +34,6 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 alarms: self.alarms,
                 is_recording,
             },
-            uploads: self.memory.line.turns().clone(),
         })
     }
 
@@ -81,9 +81,15 @@ impl<C: ConnectionBuffers, A: AccessControl> EventLoop<TrunkEngine, C, A> {
         frontends.insert(seed.kind, (seed.frontend)(), NamespaceId::DEFAULT);
         let engine = TrunkEngine::new(seed.state.clone());
         let mut event_loop = EventLoop::new(engine, connections, frontends, access, entropy);
-        event_loop.memory.line.share_turns(&seed.uploads);
+        event_loop.turns.transit = Some(seed.state.topology.memory().add_worker());
         event_loop.follow_core(seed.state, &[]);
         event_loop
+    }
+
+    /// An empty charge, for what the owner keeps of the input and of the batches.
+    pub fn transit_charge(&self) -> TransitCharge {
+        let transit = self.turns.transit.as_ref();
+        transit.expect("a worker has its transit").charge()
     }
 
     /// Continues what [`EventLoop::export`] has returned.

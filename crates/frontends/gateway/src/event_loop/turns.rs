@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
+use broker::memory::WorkerTransit;
 use broker::work::{TURN, WorkAccount};
 use formats::conversions::Conversions;
 
@@ -22,6 +23,8 @@ pub(super) struct Turns {
     pub rounds_spent: u64,
     /// The last commands of a server that stops have no budget.
     pub is_stopping: bool,
+    /// Set in a worker.
+    pub transit: Option<WorkerTransit>,
     next_life: Millis,
 }
 
@@ -37,7 +40,20 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Whether the input of a connection waits only for the next turn.
     pub fn has_waiting_input(&self) -> bool {
-        self.turns.input.is_due(self.backlog())
+        self.turns.input.is_due(self.backlog()) && self.has_transit_room()
+    }
+
+    /// Whether the input of a connection may wait for room in the transit.
+    pub(super) fn input_awaits_transit(&self) -> bool {
+        self.turns.transit.is_some() && self.turns.input.is_due(self.backlog())
+    }
+
+    #[inline]
+    fn has_transit_room(&self) -> bool {
+        self.turns
+            .transit
+            .as_ref()
+            .is_none_or(WorkerTransit::has_room)
     }
 
     /// Whether the input of this connection waits in line.
@@ -49,6 +65,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// must call it until it returns `None`.
     pub fn next_to_read(&mut self) -> Option<SessionId> {
         loop {
+            if !self.has_transit_room() {
+                self.turns.input.lack_room();
+                return None;
+            }
             let (session, input) = self.turns.input.call_next(self.backlog())?;
             if input == WaitingInput::InSocket {
                 return Some(session);
@@ -75,7 +95,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Whether this turn handles the input of a connection. If not, the connection waits in line.
     pub(super) fn has_turn(&mut self, session: SessionId, input: WaitingInput) -> bool {
-        let is_admitted = self.turns.input.admits(session, self.backlog());
+        // What is read already takes its memory in any case.
+        let is_admitted = self.turns.input.admits(session, self.backlog())
+            && (input == WaitingInput::Received
+                || self.has_transit_room() && !self.turns.input.would_overtake(session));
         if !is_admitted {
             self.turns.input.wait(session, self.user_of(session), input);
         }

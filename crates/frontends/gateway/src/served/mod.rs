@@ -23,7 +23,6 @@ mod questions;
 use broker::node::Node;
 use broker::topology::Topology;
 
-use crate::client_memory::UploadTurns;
 use crate::frontend::{Alarms, Frontend, FrontendKind};
 pub use engine::TrunkEngine;
 pub use events::{ServedEvents, output_of};
@@ -79,7 +78,6 @@ pub struct LoopSeed {
     pub(crate) kind: FrontendKind,
     pub(crate) frontend: FrontendSeed,
     pub(crate) state: CoreState,
-    pub(crate) uploads: UploadTurns,
 }
 
 impl LoopSeed {
@@ -89,7 +87,6 @@ impl LoopSeed {
             kind,
             frontend,
             state,
-            uploads: UploadTurns::default(),
         }
     }
 

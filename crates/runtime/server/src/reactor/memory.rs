@@ -16,8 +16,7 @@ impl Reactor {
         if process.bytes_max != Some(0) {
             account.set_limit(process.bytes_max);
         }
-        let parsed_bytes = self.event_loop.connections.hosts.record_bytes();
-        account.set_messages((engine.held_bytes() + parsed_bytes) as u64);
+        account.set_messages(engine.held_bytes() as u64);
         // The kernel maps as much of the program as it likes, and can drop that at any time.
         account.set_resident(self.monitor.heap_bytes());
         if account.is_process_too_large() {

@@ -45,7 +45,7 @@ impl TableOwner for Reactor {
 
     /// The store wakes the reactor when it has caught up.
     fn disk_is_behind(&self) -> bool {
-        (self.event_loop.engine).is_disk_behind(self.lead.config.limits.unsynced_bytes)
+        (self.event_loop.engine).is_disk_behind()
     }
 
     fn is_absent(&self, member: u64) -> bool {

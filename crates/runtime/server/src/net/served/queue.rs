@@ -37,8 +37,6 @@ struct SlotState {
     batch: Option<QueuedBatch>,
     /// The host has found it full.
     is_wanted: bool,
-    /// The records in that batch, and in the next.
-    record_bytes: [usize; 2],
 }
 
 impl BatchSlot {
@@ -47,28 +45,20 @@ impl BatchSlot {
     }
 
     /// Whether [`BatchSlot::put`] may follow. If not, the worker is woken when it may.
-    fn ask_for_room(&self, record_bytes: usize) -> bool {
+    fn ask_for_room(&self) -> bool {
         let mut slot = lock(&self.0);
-        (slot.is_wanted, slot.record_bytes[1]) = (slot.batch.is_some(), record_bytes);
+        slot.is_wanted = slot.batch.is_some();
         !slot.is_wanted
     }
 
     fn put(&self, batch: QueuedBatch) {
-        let bytes = batch.commands.iter().map(CommandBatch::record_bytes).sum();
-        let mut slot = lock(&self.0);
-        (slot.batch, slot.record_bytes) = (Some(batch), [bytes, 0]);
+        lock(&self.0).batch = Some(batch);
     }
 
     /// Also returns whether the worker must be woken.
     pub fn take(&self) -> Option<(QueuedBatch, bool)> {
         let mut slot = lock(&self.0);
-        slot.record_bytes[0] = 0;
         Some((slot.batch.take()?, std::mem::take(&mut slot.is_wanted)))
-    }
-
-    /// The memory of the messages that have not reached the core.
-    pub fn record_bytes(&self) -> usize {
-        lock(&self.0).record_bytes.iter().sum()
     }
 }
 
@@ -173,7 +163,7 @@ impl HostQueue {
     pub fn offer_batch(&mut self, hosted: &mut HostedLoop) -> bool {
         let commands = &hosted.event_loop.commands;
         let has_batch = !commands.is_empty() || self.has_reports();
-        let is_put = has_batch && self.batches.ask_for_room(commands.record_bytes());
+        let is_put = has_batch && self.batches.ask_for_room();
         if is_put {
             self.batches.put(QueuedBatch {
                 commands: hosted.take_batches(),

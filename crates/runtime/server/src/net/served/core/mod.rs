@@ -198,11 +198,6 @@ impl Hosts {
         self.has_queues() && self.queues().any(|it| it.batches.has_batch())
     }
 
-    /// The memory of the messages that are parsed, and have not reached the engine.
-    pub fn record_bytes(&self) -> usize {
-        self.queues().map(|it| it.batches.record_bytes()).sum()
-    }
-
     /// The batch of the next queue in turn that has one, and the worker that must be woken for the room.
     pub fn take_batch(&mut self) -> Option<(TrunkId, QueuedBatch, Option<usize>)> {
         let later = self.hosts.range(self.last_taken + 1..);

@@ -10,6 +10,7 @@ mod orders;
 mod reading;
 mod reattaching;
 mod sockets;
+mod transit;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -14,6 +14,7 @@ use gateway::frontend::{Connections, Peer};
 use gateway::served::{LoopSeed, ServedEvents, TrunkEngine};
 
 use super::clients::{HostedClients, SocketEnd};
+use super::transit::LinkTransit;
 use crate::net::connection::SocketRead;
 use crate::net::workers::Lease;
 use crate::reactor::pauses::PauseDetector;
@@ -25,6 +26,8 @@ pub(crate) struct HostedLoop {
     pub event_loop: EventLoop<TrunkEngine, HostedClients, NoLogins>,
     /// The link has no room for more commands.
     pub is_held_back: bool,
+    /// Only a reattaching host uses it.
+    pub(super) transit: LinkTransit,
     next_excuse: Millis,
     clock: Clock,
     pauses: PauseDetector,
@@ -67,6 +70,7 @@ impl HostedLoop {
         let mut event_loop = EventLoop::of_worker(seed, clients, NoLogins, entropy);
         event_loop.last_consumer = last_consumer;
         HostedLoop {
+            transit: LinkTransit::new(event_loop.transit_charge()),
             event_loop,
             is_held_back: false,
             next_excuse: Millis(0),
@@ -186,8 +190,8 @@ impl HostedLoop {
             SocketRead::Closed => Err(None),
             SocketRead::TlsFailed(error) => Err(Some(error)),
         };
-        let bytes = match end {
-            Ok(count) => in_front.then(|| &scratch[..count]),
+        let count = match end {
+            Ok(count) => count,
             Err(error) => {
                 client.is_input_ended = true;
                 let clients = &mut event_loop.connections;
@@ -198,7 +202,7 @@ impl HostedLoop {
         if connection.readable {
             event_loop.left_input(session);
         }
-        match (bytes, has_news()) {
+        match (in_front.then(|| &scratch[..count]), has_news()) {
             (Some(bytes), false) => {
                 let consumed = event_loop.received(session, bytes);
                 (event_loop.connections).copy_unread(session, &bytes[consumed..]);
@@ -209,6 +213,9 @@ impl HostedLoop {
                     event_loop.connections.copy_unread(session, bytes);
                 }
                 event_loop.connections.defer(session);
+                if event_loop.connections.unasked.is_some() {
+                    self.transit.add(count);
+                }
             }
         }
     }

@@ -26,7 +26,7 @@ use crate::net::workers::{LeaderBatch, Lease, OwnBatch, WorkerReport};
 use crate::nodes::relay::header::RelayHeader;
 use crate::nodes::relay::{ClusterTimeouts, RelayAccount, RelayCounters};
 
-/// With this much input waiting for answers, no socket is read.
+/// With this much input waiting for answers, no socket is read. A small [transit](super::transit) stops sooner.
 const UNCHECKED_BYTES_MAX: usize = 4 << 20;
 /// A worker whose node was too far behind registers again after so many T.
 const LAGGING_PAUSE_TIMEOUTS: u32 = 4;
@@ -191,6 +191,7 @@ impl Reattaching {
                 event_loop.with_frontend(*session, |it, cx| it.showed_life(*session, cx));
             }
         }
+        hosted.transit.follow(&mut self.link);
         hosted.run_timers();
         while let Some((_, sessions, _)) =
             self.unchecked.pop_front_if(|it| self.link.may_parse(it.0))
@@ -220,7 +221,11 @@ impl Reattaching {
         if !batches.is_empty() && self.is_at_own_lead() {
             self.pacing = [self.pacing[1], self.link.ask()];
         }
-        batches.into_iter().for_each(|it| self.link.submit(it));
+        for batch in batches {
+            hosted.transit.add(batch.record_bytes());
+            self.link.submit(batch);
+        }
+        hosted.transit.follow(&mut self.link);
     }
 
     /// `changed` is the last change in the topology of the event loop.

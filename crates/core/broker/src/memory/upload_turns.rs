@@ -1,15 +1,15 @@
-//! Lets the [lines of uploads](super::upload_line) of all event loops share one pass.
+//! Lets the lines of uploads in all event loops of a node share one pass.
 //!
 //! The lines that want it take turns, one message each. A line learns of its turn by asking.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use broker::id::SessionId;
+use crate::id::SessionId;
 
 /// The place of one line. A clone is that of another line in the same order.
 #[derive(Default)]
-pub(crate) struct UploadTurns {
+pub struct UploadTurns {
     shared: Arc<Mutex<SharedTurns>>,
     line: u64,
 }
