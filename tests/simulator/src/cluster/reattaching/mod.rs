@@ -8,6 +8,7 @@
 //! `TROIKA_SIMULATION=17..18 cargo test -p simulator reattaching::random` repeats a seed.
 
 mod client;
+mod hand_offs;
 mod hosts;
 mod judge;
 mod omissions;

@@ -92,7 +92,7 @@ impl ServedScenario {
     }
 
     /// Returns its number when it is set up.
-    fn connect_at(&mut self, at: usize, role: ClientRole) -> SimResult<usize> {
+    pub(super) fn connect_at(&mut self, at: usize, role: ClientRole) -> SimResult<usize> {
         let mut client = None;
         self.run_until("a client", |it| {
             client = client.or_else(|| it.connect_to(at, role));
