@@ -32,8 +32,7 @@ use crate::journal::Journal;
 use crate::sessions::SessionTable;
 use crate::topology::{NodeTopology, UrgentNews, WorkerTopology};
 
-/// For how many T the sessions wait for a lead, and a frame for the own node.
-const LEADLESS_TIMEOUTS: u32 = 3;
+/// For how many T a frame waits for the own node.
 const LAGGING_TIMEOUTS: u32 = 2;
 /// Acknowledgements get a barrier this often in T, or when so many are kept. Receipts wait as long.
 const BARRIERS_PER_TIMEOUT: u32 = 10;
@@ -73,6 +72,8 @@ pub struct WorkerLink {
     member: u64,
     /// T.
     timeout: Duration,
+    /// How long the sessions wait for a lead.
+    absence: Duration,
     is_confirmed: fn(Token) -> bool,
     /// The server stops, so all sessions are dismissed.
     is_stopping: bool,
@@ -117,12 +118,18 @@ impl Records for FrameRecords<'_> {
 }
 
 impl WorkerLink {
-    /// `timeout` is T. All times are those of one steady clock. `is_confirmed` says whether a client learns the answer
-    /// to the publish with a token. No two such publishes of a session have the same.
-    pub fn new(member: u64, timeout: Duration, is_confirmed: fn(Token) -> bool) -> WorkerLink {
+    /// `timeout` is T, and the sessions wait for a lead for `absence`. All times are those of one steady clock.
+    /// `is_confirmed` says whether a client learns the answer to the publish with a token. No two such publishes of a
+    /// session have the same.
+    pub fn new(
+        member: u64,
+        (timeout, absence): (Duration, Duration),
+        is_confirmed: fn(Token) -> bool,
+    ) -> WorkerLink {
         WorkerLink {
             member,
             timeout,
+            absence,
             is_confirmed,
             is_stopping: false,
             registration: None,
@@ -302,7 +309,7 @@ impl WorkerLink {
 
     fn end_without_lead(&self) -> Option<Duration> {
         let waits = self.registration.is_some() && !self.is_open();
-        waits.then(|| self.open_until + LEADLESS_TIMEOUTS * self.timeout)
+        waits.then(|| self.open_until + self.absence)
     }
 
     fn end_of_lag(&self) -> Option<Duration> {
@@ -334,7 +341,7 @@ impl WorkerLink {
     pub fn end(&mut self, reason: &'static str) {
         let mut topology = self.topology.take();
         topology.iter_mut().for_each(WorkerTopology::lose_trunk);
-        *self = WorkerLink::new(self.member, self.timeout, self.is_confirmed);
+        *self = WorkerLink::new(self.member, (self.timeout, self.absence), self.is_confirmed);
         self.topology = topology;
         self.notices.push_back(LinkNotice::Ended(reason));
     }

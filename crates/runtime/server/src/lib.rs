@@ -35,6 +35,7 @@ pub mod parts;
 pub mod reactor;
 pub mod setup;
 pub mod system;
+pub mod testing;
 
 pub use error::ServerError;
 pub use lifecycle::serve::{AnnounceReady, serve, serve_and_announce};

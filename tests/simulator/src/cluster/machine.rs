@@ -31,6 +31,7 @@ pub(crate) struct SimMachine {
     /// How often the process has started.
     pub starts: u64,
     /// Then the scenario runs the steps of its leads.
+    pub has_server: bool,
     pub admits_workers: bool,
     /// Its disk has no member yet.
     pub(super) join: Option<SimJoin>,
@@ -73,6 +74,7 @@ impl SimMachine {
             },
             process: None,
             starts: 0,
+            has_server: false,
             admits_workers: false,
             join: Some(SimJoin::Copies),
             down_until: Duration::ZERO,

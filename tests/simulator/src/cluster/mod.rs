@@ -229,7 +229,7 @@ impl SimCluster {
         if self.is_attended(at) {
             return Ok(());
         }
-        if self.machines[at].may_serve(self.time) && !self.machines[at].admits_workers {
+        if self.machines[at].may_serve(self.time) && !self.machines[at].has_server {
             self.serve(at, Alarms::NONE)?;
         }
         let (now, is_early) = (self.now, self.rng.below(100) == 0);

@@ -43,7 +43,7 @@ fn events(events: Vec<Event>) -> CoreNews<'static> {
 }
 
 fn registered() -> WorkerLink {
-    let mut link = WorkerLink::new(1, T, |token| token != UNCONFIRMED);
+    let mut link = WorkerLink::new(1, (T, 3 * T), |token| token != UNCONFIRMED);
     link.begin_trunk(Vec::new());
     link.take_frames(Index(0), NOW);
     open(&mut link, PublishNotes::default());

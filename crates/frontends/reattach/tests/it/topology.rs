@@ -38,7 +38,7 @@ impl Follower {
             applied: Index(0),
             changed: Index(0),
         };
-        let mut link = WorkerLink::new(1, T, |_| true);
+        let mut link = WorkerLink::new(1, (T, 3 * T), |_| true);
         link.follow_node(node.clone(), &[]);
         link.begin_trunk(Vec::new());
         let mut follower = Follower { node, link };

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use amqp::client::{self, AmqpClient, AmqpClientOptions, PERSISTENT, PLAIN};
 use amqp::{AmqpEvent, ChannelNumber, Content, DeliveryTag, Method, Table, TableRef, encode};
-use broker::id::{NamespaceId, SessionId};
-use broker::topology::Topology;
+use broker::id::SessionId;
+use server::testing::SocketPeer;
 use store::Rng;
 
 use super::judge::{FANOUT, LIMITED, MessageId, Promise, STREAM, ServedJudge, WORK};
@@ -45,12 +45,52 @@ pub(super) enum Subscription {
     Volatile,
 }
 
+/// Its user has a limit of channels, so its front end stays at the core.
+pub(super) const CARRIED_USER: &str = "carried";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ClientHabits {
+    pub is_carried: bool,
+    /// It reads in few ticks.
+    pub is_slow: bool,
+    /// Of its socket.
+    pub buffer_bytes: usize,
+    pub body_bytes_max: u64,
+}
+
+impl Default for ClientHabits {
+    fn default() -> ClientHabits {
+        ClientHabits {
+            is_carried: false,
+            is_slow: false,
+            buffer_bytes: 64 << 10,
+            body_bytes_max: 1,
+        }
+    }
+}
+
+impl ClientHabits {
+    pub fn random(rng: &mut Rng) -> ClientHabits {
+        ClientHabits {
+            is_carried: rng.below(8) == 0,
+            is_slow: rng.below(4) == 0,
+            buffer_bytes: 256 << (2 * rng.below(5)),
+            body_bytes_max: [1, 1, 1, 1_500][rng.below(4) as usize],
+        }
+    }
+}
+
 pub(super) struct ServedClient {
+    pub number: usize,
     pub host: usize,
-    pub session: SessionId,
+    /// As a lead has last listed it.
+    pub session: Option<SessionId>,
     pub role: ClientRole,
-    pub unsent: Vec<u8>,
-    /// With the code.
+    pub habits: ClientHabits,
+    pub is_reading: bool,
+    socket: SocketPeer,
+    unsent: Vec<u8>,
+    /// With the code. It is empty if the socket has just ended.
     pub closed_by_server: Option<String>,
     /// It wants no more of its connection.
     pub is_over: bool,
@@ -58,7 +98,9 @@ pub(super) struct ServedClient {
     amqp: Option<AmqpClient>,
     is_connected: bool,
     is_leaving: bool,
+    has_channel: bool,
     is_set_up: bool,
+    is_subscribed: bool,
     /// Requests, each of which waits for the answer to the one before, with the names of their methods.
     script: VecDeque<(&'static str, Vec<u8>)>,
     awaited: Option<&'static str>,
@@ -78,31 +120,38 @@ pub(super) struct ServedClient {
 
 impl ServedClient {
     pub fn new(
-        (host, session): (usize, SessionId),
-        role: ClientRole,
+        (number, host, socket): (usize, usize, SocketPeer),
+        (role, habits): (ClientRole, ClientHabits),
         volatile: Option<String>,
         judge: &mut ServedJudge,
         rng: &mut Rng,
     ) -> ServedClient {
         let options = AmqpClientOptions {
+            user: ["guest", CARRIED_USER][usize::from(habits.is_carried)].into(),
             keeps_heartbeat: true,
             ..AmqpClientOptions::default()
         };
         let mut unsent = Vec::new();
         let mut new = ServedClient {
+            number,
             host,
-            session,
+            session: None,
             role,
+            habits,
+            is_reading: true,
+            socket,
             amqp: Some(AmqpClient::connect(options, &mut unsent)),
             unsent,
             closed_by_server: None,
             is_over: false,
             is_connected: true,
             is_leaving: false,
+            has_channel: false,
             is_set_up: false,
+            is_subscribed: false,
             script: VecDeque::new(),
             awaited: Some("connection.open"),
-            queue: volatile.unwrap_or_else(|| format!("own-{}", session.number())),
+            queue: volatile.unwrap_or_else(|| format!("own-{number}")),
             prefetch: 1 + rng.below(6) as usize,
             acks_automatically: false,
             published: 0,
@@ -111,14 +160,10 @@ impl ServedClient {
             held: Vec::new(),
             term: 0,
         };
-        judge.connected(new.number());
+        judge.connected(new.number);
         new.request(Method::ChannelOpen);
         new.plan_setup(judge, rng);
         new
-    }
-
-    fn number(&self) -> usize {
-        self.session.number() as usize
     }
 
     fn request(&mut self, method: Method<'_>) {
@@ -196,6 +241,16 @@ impl ServedClient {
         self.is_connected
     }
 
+    /// Whether it has moved to a worker that reattaches.
+    pub fn outlasts_leads(&self) -> bool {
+        self.has_channel && self.session.is_some_and(|it| it.worker().is_some())
+    }
+
+    pub fn lacks_reply_queue(&self) -> bool {
+        let is_due = self.is_set_up && !self.is_subscribed && !self.is_leaving && !self.is_over;
+        is_due && self.role == ClientRole::Subscriber(Subscription::DirectReplies)
+    }
+
     pub fn awaits(&self, method: &str) -> bool {
         self.awaited == Some(method)
     }
@@ -217,7 +272,8 @@ impl ServedClient {
 
     pub fn disconnect(&mut self, judge: &mut ServedJudge) {
         self.is_connected = false;
-        judge.disconnected(self.number());
+        self.socket.close(self.number.is_multiple_of(2));
+        judge.disconnected(self.number);
     }
 
     pub fn act(&mut self, is_calm: bool, judge: &mut ServedJudge, rng: &mut Rng) {
@@ -267,7 +323,7 @@ impl ServedClient {
                 false => client::ack(tag),
             };
             encode::method(&mut self.unsent, CHANNEL, &method);
-            judge.settled(message, self.number(), is_rejected && requeue);
+            judge.settled(message, self.number, is_rejected && requeue);
         }
     }
 
@@ -336,7 +392,7 @@ impl ServedClient {
 
     fn leave(&mut self, judge: &mut ServedJudge, rng: &mut Rng) {
         self.is_leaving = true;
-        judge.disconnected(self.number());
+        judge.disconnected(self.number);
         if matches!(self.role, ClientRole::Subscriber(_)) && rng.below(2) == 0 {
             self.cancel();
         }
@@ -355,6 +411,16 @@ impl ServedClient {
         (self.unconfirmed).insert(self.published, (message, self.term));
     }
 
+    /// Its confirms will find the socket closed. What that has taken must arrive all the same.
+    pub fn burst_and_reset(&mut self, queue: usize, judge: &mut ServedJudge, rng: &mut Rng) {
+        while self.unsent.len() < self.habits.buffer_bytes * 7 / 8 {
+            self.publish(queue, Promise::Given, judge, rng);
+        }
+        assert_eq!(self.socket.send(&self.unsent), self.unsent.len());
+        self.socket.close(true);
+        self.disconnect(judge);
+    }
+
     fn publish(
         &mut self,
         queue: usize,
@@ -362,7 +428,7 @@ impl ServedClient {
         judge: &mut ServedJudge,
         rng: &mut Rng,
     ) -> MessageId {
-        let message = judge.sent(queue, self.number(), promise);
+        let message = judge.sent(queue, self.number, promise);
         let method = Method::BasicPublish {
             exchange: judge.queues[queue].exchange,
             routing_key: &judge.queues[queue].name,
@@ -370,9 +436,10 @@ impl ServedClient {
             immediate: false,
         };
         let properties = if rng.below(2) == 0 { PERSISTENT } else { PLAIN };
+        let width = rng.below(self.habits.body_bytes_max) as usize;
         let (amqp, body) = (
             self.amqp.as_ref().expect("not reading"),
-            message.to_string(),
+            format!("{message:width$}"),
         );
         amqp.content(
             CHANNEL,
@@ -385,16 +452,23 @@ impl ServedClient {
         message
     }
 
-    /// `term` is that of the worker's trunk.
-    pub fn receive(
-        &mut self,
-        bytes: &[u8],
-        (topology, term): (&Topology, u64),
-        judge: &mut ServedJudge,
-    ) -> SimResult {
-        if std::mem::replace(&mut self.term, term) < term && self.is_set_up {
-            judge.counters.count("outlasted a lead");
+    /// `term` is that of the newest lead.
+    pub fn transfer(&mut self, may_read: bool, term: u64, judge: &mut ServedJudge) -> SimResult {
+        if may_read && self.is_reading {
+            let bytes = self.socket.receive(usize::MAX);
+            if !bytes.is_empty() {
+                self.receive(&bytes, term, judge)?;
+            }
+            if self.socket.is_ended() && !self.is_over {
+                self.closed_by_server.get_or_insert_default();
+            }
         }
+        self.unsent.drain(..self.socket.send(&self.unsent));
+        Ok(())
+    }
+
+    fn receive(&mut self, bytes: &[u8], term: u64, judge: &mut ServedJudge) -> SimResult {
+        let is_new_lead = std::mem::replace(&mut self.term, term) < term;
         let (mut amqp, mut answers) = (self.amqp.take().expect("not reading"), Vec::new());
         let read = amqp.receive(bytes, &mut answers, |event, _| match event {
             AmqpEvent::Method { method, .. } => self.take_method(method, judge),
@@ -405,21 +479,20 @@ impl ServedClient {
         self.unsent.extend(answers);
         if !self.is_set_up && !self.is_over && self.awaited.is_none() && self.script.is_empty() {
             self.is_set_up = true;
-            self.subscribe(topology, judge);
+            self.subscribe(None, judge);
+        } else if is_new_lead && self.is_set_up && self.closed_by_server.is_none() {
+            judge.counters.count("outlasted a lead");
         }
         read
     }
 
-    fn subscribe(&mut self, topology: &Topology, judge: &mut ServedJudge) {
-        let ClientRole::Subscriber(kind) = self.role else {
-            return;
-        };
-        if kind == Subscription::DirectReplies {
-            let mut queues = topology.scope(NamespaceId::DEFAULT).queues();
-            let own = queues.find(|it| it.spec.owner == Some(self.session));
-            self.queue = own.expect("it is declared").spec.name.to_string();
+    pub fn subscribe(&mut self, reply_queue: Option<&str>, judge: &mut ServedJudge) {
+        if let ClientRole::Subscriber(kind) = self.role
+            && (kind != Subscription::DirectReplies || reply_queue.is_some())
+        {
+            self.is_subscribed = true;
+            judge.subscribed(self.number, kind, reply_queue.unwrap_or(&self.queue));
         }
-        judge.subscribed(self.number(), kind, &self.queue);
     }
 
     fn take_method(&mut self, method: &Method<'_>, judge: &mut ServedJudge) -> SimResult {
@@ -449,6 +522,7 @@ impl ServedClient {
                 ensure(asked.is_some() && asked == awaited, || {
                     format!("{:?} gets {method:?} in answer to {awaited:?}", self.role)
                 })?;
+                self.has_channel |= asked == Some("channel.open");
                 if *method == Method::TxCommitOk {
                     judge.counters.count("commit");
                     (self.uncommitted.drain(..)).for_each(|it| judge.confirmed(it));
@@ -482,7 +556,7 @@ impl ServedClient {
     }
 
     fn take_content(&mut self, content: &Content<'_>, judge: &mut ServedJudge) -> SimResult {
-        let message = String::from_utf8_lossy(content.body).parse();
+        let message = String::from_utf8_lossy(content.body).trim().parse();
         let message = message.map_err(|_| "a body is damaged".to_owned())?;
         let tag = match content.method {
             Method::BasicDeliver { delivery_tag, .. } => delivery_tag.0,
@@ -493,9 +567,9 @@ impl ServedClient {
             }
             _ => return judge.returned(message),
         };
-        judge.delivered(message, self.number())?;
+        judge.delivered(message, self.number)?;
         if self.acks_automatically {
-            judge.settled(message, self.number(), false);
+            judge.settled(message, self.number, false);
         } else {
             self.held.push((tag, message, self.term));
         }

@@ -184,15 +184,13 @@ impl ServedJudge {
     pub fn returned(&mut self, id: MessageId) -> SimResult {
         let message = &mut self.messages[id];
         message.promise = Promise::Refused;
-        let (queue, words) = (
-            &self.queues[message.queue],
-            format!("message {id} is returned"),
-        );
+        let queue = &self.queues[message.queue];
+        let words = format!("message {id} is returned for {}", queue.name);
         let Some((subscriber, _)) = queue.subscriber.filter(|_| message.receivers.is_empty())
         else {
-            return Err(words.into());
+            return Err(format!("{words}, and {:?} got it", message.receivers).into());
         };
-        (self.suspicions).push(([subscriber; 2], format!("{words} for {}", queue.name)));
+        (self.suspicions).push(([subscriber; 2], words));
         Ok(())
     }
 

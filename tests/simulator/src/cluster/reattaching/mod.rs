@@ -1,5 +1,6 @@
-//! AMQP clients at all members, whose connections outlast elections. Each member with data runs the front end in a
-//! worker, which [reattaches](reattach) its sessions to the next lead.
+//! AMQP clients at all members, whose connections outlast elections. Each member with data runs the server's
+//! [workers and trunks](server::testing), on sockets in memory. A client logs in at the lead, and moves to a worker,
+//! which [reattaches](reattach) its sessions to the next lead.
 //!
 //! A round has load, some faults, and then calm, in which the `judge` decides. After one kill of the leader or one
 //! planned handover, only the connections that the rules allow may be closed. After other faults any may be, but those
@@ -8,32 +9,38 @@
 //! `TROIKA_SIMULATION=17..18 cargo test -p simulator reattaching::random` repeats a seed.
 
 mod client;
+mod endings;
 mod hand_offs;
-mod hosts;
 mod judge;
+mod members;
 mod omissions;
 mod rounds;
+mod sockets;
 mod topology;
+mod wires;
 
 use std::time::Duration;
 
+use cluster::MemberNumber;
 use store::Rng;
 
 use super::{ALL_DATA, ClusterLayout, MEMBERS, SimCluster, WITH_PAIR, WITH_WITNESS};
 use crate::counters::SimCounters;
 use crate::run_all;
 use client::ServedClient;
-use hosts::{SimHost, SimTrunk};
 use judge::ServedJudge;
+use members::SimMember;
 use omissions::Omission;
 use topology::SentFrames;
+use wires::SimWire;
 
 /// Seeds that found a bug.
 const REGRESSION_SEEDS: [u64; 2] = [26, 47];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 18] = [
+const EXPECTED: [&str; 19] = [
     "closed in doubt",
+    "closed with its lead",
     "closed with its worker",
     "commit",
     "confirm",
@@ -56,18 +63,24 @@ const EXPECTED: [&str; 18] = [
 struct ServedScenario {
     cluster: SimCluster,
     /// By machine.
-    hosts: Vec<SimHost>,
+    members: [SimMember; MEMBERS],
+    numbers: [Option<MemberNumber>; MEMBERS],
     sent: [SentFrames; MEMBERS],
-    trunks: Vec<SimTrunk>,
+    wires: Vec<SimWire>,
+    /// That of the newest lead that has taken clients.
+    term: u64,
     /// A client's place is its number.
     clients: Vec<ServedClient>,
     judge: ServedJudge,
     rng: Rng,
     omitted: Option<Omission>,
+    is_varied: bool,
     /// Clients begin nothing new.
     is_calm: bool,
     /// The round allows any connection to be closed.
     may_close_any: bool,
+    /// The round ends a lead, and so the connections that have not moved to a worker that reattaches.
+    may_close_unserved: bool,
     /// The round allows a connection to be closed for an unanswered commit, purge or deletion.
     may_close_doubtful: bool,
     /// The longest time of a frame on its way to a worker.
@@ -77,10 +90,11 @@ struct ServedScenario {
 fn run(layout: ClusterLayout, seed: u64, omitted: Option<Omission>) -> Result<SimCounters, String> {
     let played = ServedScenario::new(layout, seed, omitted).and_then(|it| match omitted {
         // Random rounds seldom meet this race.
-        Some(Omission::TopologyIsAsked | Omission::LeaseHoldersAreWarned) => {
+        Some(Omission::LeasesLapse | Omission::LeaseHoldersAreWarned) => {
             it.play_steadily(ServedScenario::race_bindings)
         }
-        Some(_) | None => it.play(),
+        Some(_) => it.play(),
+        None => it.varied().play(),
     });
     played.map_err(|failure| format!("seed {seed}: {failure}"))
 }

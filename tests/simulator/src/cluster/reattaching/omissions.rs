@@ -7,6 +7,8 @@ use broker::workers::HeldDeliveries;
 use reattach::frame::{CoreNews, KnownConsumer, Step, ToCore, ToWorker};
 use reattach::topology::{TopologyNews, TopologyRequest, UrgentNews};
 
+use super::super::T;
+
 /// The rule that is missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Omission {
@@ -26,14 +28,13 @@ pub(super) enum Omission {
     ReceivedHandOffsAreKnown,
     HandOffsStayHeld,
     RequestsAreRepeated,
-    DoubtCloses,
     LeadWaits,
-    TopologyIsAsked,
+    LeasesLapse,
     LeaseHoldersAreWarned,
 }
 
 impl Omission {
-    pub const ALL: [Omission; 20] = [
+    pub const ALL: [Omission; 19] = [
         Omission::ExecutedPublishesAreNoted,
         Omission::RefusedPublishesAreNoted,
         Omission::OtherPublishesAreSentAgain,
@@ -50,9 +51,8 @@ impl Omission {
         Omission::ReceivedHandOffsAreKnown,
         Omission::HandOffsStayHeld,
         Omission::RequestsAreRepeated,
-        Omission::DoubtCloses,
         Omission::LeadWaits,
-        Omission::TopologyIsAsked,
+        Omission::LeasesLapse,
         Omission::LeaseHoldersAreWarned,
     ];
 
@@ -77,9 +77,8 @@ impl Omission {
             Omission::ReceivedHandOffsAreKnown => &["is delivered again"],
             Omission::NotedHandOffsAreRepeated | Omission::HandOffsStayHeld => &["is lost"],
             Omission::RequestsAreRepeated => &["waits for"],
-            Omission::DoubtCloses => &["waits for", "volatile"],
-            Omission::LeadWaits => &["ends without need"],
-            Omission::TopologyIsAsked | Omission::LeaseHoldersAreWarned => {
+            Omission::LeadWaits => &["closed without need"],
+            Omission::LeasesLapse | Omission::LeaseHoldersAreWarned => {
                 &["is returned", "NOT_FOUND", "of fan-out is lost"]
             }
         }
@@ -113,6 +112,11 @@ impl Tampering {
             (&mut frame.news, omitted)
         {
             numbers.clear();
+        }
+        if let (CoreNews::Topology(TopologyNews::Lease { until, .. }), Omission::LeasesLapse) =
+            (&mut frame.news, omitted)
+        {
+            *until += 100 * T;
         }
         if omitted == Omission::LeaseHoldersAreWarned {
             self.hide_warning(&mut frame.news);

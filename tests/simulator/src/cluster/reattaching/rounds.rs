@@ -11,8 +11,7 @@ use gateway::frontends::Frontends;
 use store::{CrashLoss, Rng, SimDisk};
 
 use super::super::{ClusterLayout, MEMBERS, SimCluster, T};
-use super::client::{ClientRole, Subscription};
-use super::hosts::SimHost;
+use super::client::{CARRIED_USER, ClientRole, Subscription};
 use super::judge::{LIMITED, SINGLE, STREAM, ServedJudge, WORK};
 use super::{Omission, ServedScenario};
 use crate::counters::SimCounters;
@@ -54,36 +53,59 @@ impl ServedScenario {
         let bug = InjectedBug::NoBug;
         let mut cluster = SimCluster::new(layout, seed, disk, bug, no_frontends, START)?;
         let hash = config::password::fast_hash(b"guest").expect("a short password");
-        let user = TopologyChange::SetUser(UserSpec::configured("guest", &hash));
-        let add_user = Command::change(Token(0), NamespaceId::DEFAULT, user);
-        cluster.event_loop().commands.push(SessionId(1), add_user);
+        for (name, channels_max) in [("guest", None), (CARRIED_USER, Some(1_000))] {
+            let user = TopologyChange::SetUser(UserSpec {
+                channels_max,
+                ..UserSpec::configured(name, &hash)
+            });
+            let add_user = Command::change(Token(0), NamespaceId::DEFAULT, user);
+            cluster.event_loop().commands.push(SessionId(1), add_user);
+        }
         while cluster.turn(Alarms::NONE)? {}
         cluster.has_clients = false;
         for at in 0..MEMBERS {
+            cluster.machines[at].has_server = true;
             cluster.machines[at].admits_workers = true;
             cluster.kill(at, CrashLoss::Nothing);
         }
         Ok(ServedScenario {
             cluster,
-            hosts: (0..MEMBERS).map(|_| SimHost::default()).collect(),
+            members: Default::default(),
+            numbers: [None; MEMBERS],
             sent: Default::default(),
-            trunks: Vec::new(),
+            wires: Vec::new(),
+            term: 0,
             clients: Vec::new(),
             judge: ServedJudge::new(),
             rng: Rng(seed ^ 0x7ea << 48),
             omitted,
+            is_varied: false,
             is_calm: true,
             may_close_any: true,
+            may_close_unserved: true,
             may_close_doubtful: true,
             delay_max: Duration::ZERO,
         })
+    }
+
+    /// Gives each member other threads and buffers, and each client its own habits.
+    pub(super) fn varied(mut self) -> ServedScenario {
+        let reattaches = self.rng.below(6) > 0;
+        for (member, machine) in self.members.iter_mut().zip(&mut self.cluster.machines) {
+            member.threads = self.rng.below(3) as usize;
+            member.limits.outbox_bytes = 1 << (10 + 3 * self.rng.below(4));
+            member.buffer_bytes = 1 << (12 + 4 * self.rng.below(3));
+            machine.admits_workers = reattaches;
+        }
+        self.is_varied = true;
+        self
     }
 
     pub(super) fn play(mut self) -> SimResult<SimCounters> {
         self.declare_shared_queues()?;
         for _ in 0..ROUNDS {
             (self.is_calm, self.may_close_any) = (false, false);
-            self.may_close_doubtful = false;
+            (self.may_close_unserved, self.may_close_doubtful) = (false, false);
             let load = T + T / 8 * self.rng.below(8) as u32;
             self.run_for(load)?;
             match self.rng.below(5) {
@@ -106,7 +128,7 @@ impl ServedScenario {
             (LIMITED, limited.with("x-overflow", "reject-publish")),
             (STREAM, Table::new().with("x-queue-type", "stream")),
         ];
-        self.run_until("a worker", |it| it.unsteady())?;
+        self.run_until("the workers", |it| it.unsteady().or_else(|| it.leftover()))?;
         let founder = self.connect(ClientRole::Founder).expect("awaited");
         for (queue, arguments) in queues {
             self.clients[founder].declare(&self.judge.queues[queue].name, &arguments);
@@ -117,7 +139,8 @@ impl ServedScenario {
     pub(super) fn tick(&mut self) -> SimResult {
         self.cluster.tick()?;
         self.cluster.now = START.plus(self.cluster.time.as_millis() as u64);
-        self.run_hosts()?;
+        self.run_members()?;
+        self.run_sockets()?;
         for number in 0..self.clients.len() {
             (self.clients[number]).act(self.is_calm, &mut self.judge, &mut self.rng);
         }
@@ -169,6 +192,7 @@ impl ServedScenario {
         self.delay_max = T / 4 * self.rng.below(3) as u32;
         self.run_for(T / 2)?;
         (self.may_close_doubtful, self.delay_max) = (true, Duration::ZERO);
+        self.may_close_unserved = true;
         self.cluster.crash_machine(leader);
         Ok(())
     }
@@ -177,21 +201,21 @@ impl ServedScenario {
         let Some(leader) = self.leader() else {
             return Ok(());
         };
-        let (began, core) = (self.cluster.time, self.hosts[leader].core.as_mut());
-        core.expect("it leads").trunks.drain(began);
+        let began = self.cluster.time;
+        if !self.begin_handover(leader) {
+            return Ok(());
+        }
+        self.may_close_unserved = true;
         self.run_until("the drain", |it| {
-            let (core, now) = (it.hosts[leader].core.as_ref()?, it.cluster.time);
-            (!core.trunks.is_drained(now)).then(String::new)
+            let now = it.cluster.machines[leader].boot(it.cluster.time);
+            let core = it.members[leader].node.as_ref()?.core()?;
+            (!core.is_drained(now)).then(String::new)
         })?;
         self.may_close_doubtful = self.cluster.time >= began + T / 3;
-        if self.begin_handover(leader) {
-            self.cluster.counters.count(match self.may_close_doubtful {
-                true => "handover after a late drain",
-                false => "planned handover",
-            });
-        } else if let Some(core) = &mut self.hosts[leader].core {
-            core.trunks.end_drain();
-        }
+        self.cluster.counters.count(match self.may_close_doubtful {
+            true => "handover after a late drain",
+            false => "planned handover",
+        });
         Ok(())
     }
 
@@ -229,7 +253,7 @@ impl ServedScenario {
                 cluster.counters.count("power failure of all");
                 (0..MEMBERS).for_each(|at| cluster.crash_machine(at));
             }
-            8 => self.break_trunk(at),
+            8 => self.break_trunks(at, false),
             9 => _ = self.begin_handover(leader),
             _ => return self.elect_twice(leader),
         }
@@ -243,7 +267,7 @@ impl ServedScenario {
         }
         for _ in 0..50 {
             self.tick()?;
-            let is_new = |at: &usize| *at != leader && self.hosts[*at].core.is_some();
+            let is_new = |at: &usize| *at != leader && self.members[*at].lead.is_some();
             if let Some(next) = (0..MEMBERS).find(is_new) {
                 for _ in 0..self.rng.below(8) {
                     self.tick()?;
@@ -256,6 +280,11 @@ impl ServedScenario {
         Ok(())
     }
 
+    fn unsteady(&self) -> Option<String> {
+        let is_steady = self.cluster.is_steady() && self.leader().is_some();
+        (!is_steady).then(|| format!("no steady lead {}", self.cluster.describe()))
+    }
+
     pub(super) fn calm(&mut self) -> SimResult {
         (self.is_calm, self.delay_max) = (true, Duration::ZERO);
         self.cluster.heal();
@@ -266,7 +295,7 @@ impl ServedScenario {
                 }
                 let unfinished = it.clients.iter().find_map(|it| it.unfinished());
                 let missing = unfinished.or_else(|| it.judge.missing());
-                missing.or_else(|| it.leftover())
+                missing.or_else(|| it.leftover().or_else(|| it.misbooked()))
             })
         })?;
         self.judge.verdict().map_err(SimFailure::Violation)?;
@@ -277,8 +306,9 @@ impl ServedScenario {
     /// What the broker should no longer have.
     pub(super) fn leftover(&self) -> Option<String> {
         let node = self.cluster.machines[self.leader()?].engine()?.node();
-        let workers = self.hosts.iter().filter(|it| it.worker.is_some()).count();
-        if node.workers().len() != workers {
+        let nodes = self.members.iter().filter_map(|it| it.node.as_ref());
+        let workers: usize = nodes.map(|it| it.worker_count()).sum();
+        if node.admits_workers() && node.workers().len() != workers {
             return Some(format!("the workers are left: {:?}", node.workers()));
         }
         let mut queues = node.topology().scope(NamespaceId::DEFAULT).queues();
@@ -286,7 +316,7 @@ impl ServedScenario {
             let (name, status) = (&*queue.spec.name, node.queue_report(queue.id)?.status);
             let mut clients = self.clients.iter().filter(|it| it.is_connected());
             let is_abandoned = match queue.spec.owner {
-                Some(owner) => !clients.any(|it| it.session == owner),
+                Some(owner) => !clients.any(|it| it.session == Some(owner)),
                 None => self.judge.is_abandoned(name),
             };
             if is_abandoned {

@@ -62,6 +62,7 @@ impl ServedScenario {
         self.cluster.tick_ms_max = 1;
         self.run_for(T)?;
         (self.may_close_any, self.may_close_doubtful) = (false, false);
+        self.may_close_unserved = false;
         let leader = self.leader().expect("it is steady");
         play(&mut self, leader, (leader + 1) % MEMBERS)?;
         self.calm()?;

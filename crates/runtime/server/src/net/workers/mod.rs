@@ -323,11 +323,6 @@ impl Workers {
         self.workers[number].end.clone()
     }
 
-    /// Whether a worker has woken the reactor since its reports were taken.
-    pub fn have_woken(&self) -> bool {
-        self.workers.iter().any(|it| it.reports.is_woken())
-    }
-
     pub fn trunk_end(&self, worker: usize) -> TrunkEnd {
         self.workers[worker].end.clone()
     }

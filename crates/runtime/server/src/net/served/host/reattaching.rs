@@ -101,7 +101,7 @@ impl Reattaching {
         Box::new(Reattaching {
             link: WorkerLink::new(
                 start.member,
-                start.timeouts.election,
+                (start.timeouts.election, start.timeouts.absence),
                 first.confirmed_tokens(),
             ),
             first,
