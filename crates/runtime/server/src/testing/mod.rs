@@ -159,7 +159,7 @@ impl<A: AccessControl> TableOwner for SimulatedNode<A> {
     }
 
     fn disk_is_behind(&self) -> bool {
-        (self.event_loop.engine).is_disk_behind(self.settings.limits.unsynced_bytes)
+        self.event_loop.engine.is_disk_behind()
     }
 
     fn is_absent(&self, member: u64) -> bool {
