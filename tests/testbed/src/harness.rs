@@ -570,6 +570,11 @@ impl GatewayHarness {
         self.event_loop.engine.node.set_machine_version(version);
     }
 
+    /// The number of entries in the log. Each is a commit.
+    pub fn logged_entries(&self) -> usize {
+        self.event_loop.engine.log.entries.len()
+    }
+
     /// The number of records in the log.
     pub fn logged_records(&self) -> usize {
         let entries = self.event_loop.engine.log.entries.iter();

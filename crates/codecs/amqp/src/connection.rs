@@ -171,6 +171,12 @@ impl AmqpMachine {
         self.suspended.contains(&channel)
     }
 
+    /// Whether the next frame of the channel is read as a method: no content is incomplete, and nothing is discarded.
+    #[must_use]
+    pub fn expects_method(&self, channel: ChannelNumber) -> bool {
+        !self.pending.contains_key(&channel)
+    }
+
     /// Whether any channel is suspended.
     #[must_use]
     pub fn has_suspended_channels(&self) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::bookmark::Bookmark;
 use crate::command_batch::{KeySearch, LeaseAnswer, MessageHead};
+use crate::declaration_series::SeriesOutcome;
 use crate::hand_off::HandOffEvent;
 use crate::id::{
     ConsumerGroupId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position,
@@ -164,6 +165,7 @@ pub enum CommandAnswer {
     Topology(TopologyAnswer),
     /// One answer for each change, in order.
     Changes(Vec<TopologyAnswer>),
+    Series(Box<SeriesOutcome>),
     /// The queue, as it was before its deletion.
     Deleted(QueueStatus),
     Purged {

@@ -38,6 +38,7 @@ pub mod checkpoint_bytes;
 pub mod command_batch;
 mod compact_map;
 pub mod counters;
+pub mod declaration_series;
 pub mod deduplication_key;
 pub mod dispatch;
 pub mod drops;

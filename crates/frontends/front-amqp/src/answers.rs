@@ -142,7 +142,7 @@ impl AmqpConnection {
         }
     }
 
-    fn complete(
+    pub fn complete(
         &mut self,
         at: MethodRef,
         what: AmqpContinuation,
@@ -180,7 +180,7 @@ impl AmqpConnection {
                 result?;
                 self.send_unless(nowait, channel, &Method::ExchangeDeleteOk, scope);
             }
-            AmqpContinuation::Bind { answer, nowait } => {
+            AmqpContinuation::Answer { answer, nowait } => {
                 result?;
                 self.send_unless(nowait, channel, &answer, scope);
             }
@@ -190,6 +190,7 @@ impl AmqpConnection {
             } => {
                 self.queue_declared(at, *declaration, nowait, result, scope)?;
             }
+            AmqpContinuation::Series(frames) => self.series_answered(frames, result, scope),
             AmqpContinuation::CountQueue { name, nowait } => {
                 let status = match result.map_err(|refusal| named_refusal(&name, refusal))? {
                     CommandAnswer::Status(status) => status,
@@ -288,6 +289,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Occurred(_)
         | CommandAnswer::Bookmark(_)
         | CommandAnswer::Changes(_)
+        | CommandAnswer::Series(_)
         | CommandAnswer::QueueBookmarks(_)
         | CommandAnswer::Retained(_)
         | CommandAnswer::History(_)

@@ -66,6 +66,8 @@ pub(crate) enum CodecNotice {
     /// A method of the channel waits for an answer.
     ChannelWaits(ChannelNumber),
     ChannelAnswered(ChannelNumber),
+    /// A [series](crate::declaring) has executed the first parked frame of the channel, which has this size.
+    Executed(ChannelNumber, usize),
     CloseSent,
 }
 

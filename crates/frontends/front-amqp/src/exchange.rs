@@ -12,6 +12,7 @@ use declarations::resource::Resource;
 use gateway::access::Action;
 
 use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::declaring::CheckedDeclaration;
 use crate::pending::AmqpContinuation;
 
 impl AmqpConnection {
@@ -21,6 +22,38 @@ impl AmqpConnection {
         method: &Method<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        match *method {
+            Method::ExchangeDeclare { .. } | Method::ExchangeBind { .. } => {
+                let checked = self.check_exchange_method(method, scope)?;
+                self.declare(at, checked, scope)
+            }
+            Method::ExchangeDelete {
+                exchange,
+                if_unused,
+                nowait,
+            } => self.delete_exchange(at, stripped(exchange), if_unused, nowait, scope),
+            Method::ExchangeUnbind {
+                destination,
+                source,
+                routing_key,
+                nowait,
+                arguments,
+            } => {
+                let edge = self.binding_ends(destination, source, scope)?;
+                let answer = Method::ExchangeUnbindOk;
+                let what = AmqpContinuation::Answer { answer, nowait };
+                self.unbind(at, edge, routing_key, arguments, what, scope)
+            }
+            _ => unreachable!("the caller gives methods of this class only"),
+        }
+    }
+
+    /// Checks exchange.declare or exchange.bind.
+    pub fn check_exchange_method(
+        &self,
+        method: &Method<'_>,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<CheckedDeclaration, AmqpError> {
         match *method {
             Method::ExchangeDeclare {
                 exchange,
@@ -34,8 +67,7 @@ impl AmqpConnection {
                 }
                 self.authorize_any(Resource::Address(&name), scope)?;
                 visible(scope.cx.names, &name).ok_or_else(|| AmqpError::no_exchange(&name))?;
-                self.send_unless(nowait, at.channel, &Method::ExchangeDeclareOk, scope);
-                Ok(())
+                Ok(CheckedDeclaration::ExistingExchange { nowait })
             }
             Method::ExchangeDeclare {
                 exchange,
@@ -55,13 +87,8 @@ impl AmqpConnection {
                     internal,
                     arguments: arguments.as_bytes().to_vec(),
                 };
-                self.declare_exchange(at, declaration, nowait, scope)
+                self.check_exchange(declaration, nowait, scope)
             }
-            Method::ExchangeDelete {
-                exchange,
-                if_unused,
-                nowait,
-            } => self.delete_exchange(at, stripped(exchange), if_unused, nowait, scope),
             Method::ExchangeBind {
                 destination,
                 source,
@@ -71,32 +98,20 @@ impl AmqpConnection {
             } => {
                 let edge = self.binding_ends(destination, source, scope)?;
                 let answer = Method::ExchangeBindOk;
-                let what = AmqpContinuation::Bind { answer, nowait };
-                self.bind(at, edge, routing_key, arguments, what, scope)
+                let what = AmqpContinuation::Answer { answer, nowait };
+                let change = edge.bind(routing_key, arguments, scope.cx.names)?;
+                Ok(CheckedDeclaration::Change(change, what))
             }
-            Method::ExchangeUnbind {
-                destination,
-                source,
-                routing_key,
-                nowait,
-                arguments,
-            } => {
-                let edge = self.binding_ends(destination, source, scope)?;
-                let answer = Method::ExchangeUnbindOk;
-                let what = AmqpContinuation::Bind { answer, nowait };
-                self.unbind(at, edge, routing_key, arguments, what, scope)
-            }
-            _ => unreachable!("the caller gives methods of this class only"),
+            _ => unreachable!("the caller gives these methods only"),
         }
     }
 
-    fn declare_exchange(
-        &mut self,
-        at: MethodRef,
+    fn check_exchange(
+        &self,
         declaration: ExchangeDeclaration,
         nowait: bool,
-        scope: &mut AmqpScope<'_, '_>,
-    ) -> Result<(), AmqpError> {
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<CheckedDeclaration, AmqpError> {
         let name = declaration.name.as_str();
         if name.is_empty() {
             return Err(AmqpError::default_exchange());
@@ -104,8 +119,7 @@ impl AmqpConnection {
         self.authorize(Action::Configure, Resource::Address(name), scope)?;
         if let Some(equivalent) = declaration.compare(scope.cx.names) {
             equivalent?;
-            self.send_unless(nowait, at.channel, &Method::ExchangeDeclareOk, scope);
-            return Ok(());
+            return Ok(CheckedDeclaration::ExistingExchange { nowait });
         }
         declaration.check_new()?;
         let table = TableRef::parse(&declaration.arguments).unwrap_or_default();
@@ -119,8 +133,7 @@ impl AmqpConnection {
             declaration,
             nowait,
         };
-        let command = scope.cx.change(change);
-        self.request(at, what, scope, command)
+        Ok(CheckedDeclaration::Change(change, what))
     }
 
     fn delete_exchange(
@@ -160,21 +173,6 @@ impl AmqpConnection {
             source,
             target: BindingTargetName::Address(destination.into()),
         })
-    }
-
-    /// Creates a binding.
-    pub fn bind(
-        &mut self,
-        at: MethodRef,
-        edge: BindingEnds,
-        key: &str,
-        table: TableRef<'_>,
-        what: AmqpContinuation,
-        scope: &mut AmqpScope<'_, '_>,
-    ) -> Result<(), AmqpError> {
-        let change = edge.bind(key, table, scope.cx.names)?;
-        let command = scope.cx.change(change);
-        self.request(at, what, scope, command)
     }
 
     /// Removes a binding. A missing one is not an error.

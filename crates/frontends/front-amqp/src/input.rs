@@ -255,6 +255,11 @@ impl AmqpInput {
                     .continue_later(connection.session, connection.client.user());
                 return self.answered.push_front(channel);
             }
+            if self.machine.expects_method(channel)
+                && connection.begin_series(channel.0, frames, self.machine.frame_max(), scope)
+            {
+                break;
+            }
             let admitted = match self.frame_during_alarm(frames, connection, scope) {
                 None => frames,
                 Some(next) if next.is_message => {
@@ -318,6 +323,7 @@ impl AmqpInput {
                 }
                 CodecNotice::ChannelWaits(number) => self.machine.suspend_channel(number),
                 CodecNotice::ChannelAnswered(number) => self.answered.push_back(number),
+                CodecNotice::Executed(number, bytes) => self.parked.consume(number, bytes),
                 CodecNotice::CloseSent => {
                     self.machine.close_sent();
                     self.undecided = None;

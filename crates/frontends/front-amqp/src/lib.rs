@@ -38,6 +38,7 @@ mod consumer_timeout;
 mod consuming;
 mod coordinator;
 mod counts;
+mod declaring;
 mod delivery;
 mod direct_reply;
 mod events;

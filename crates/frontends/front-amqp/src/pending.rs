@@ -11,6 +11,7 @@ use declarations::rabbitmq::exchange::ExchangeDeclaration;
 use declarations::rabbitmq::queue::QueueDeclaration;
 
 use crate::connection::MethodRef;
+use crate::declaring::SeriesFrame;
 use crate::token::AmqpToken;
 use crate::transaction::HeldSettlement;
 
@@ -40,8 +41,8 @@ pub(crate) enum AmqpContinuation {
     DeleteExchange {
         nowait: bool,
     },
-    /// A binding was created or removed; the answer has no fields.
-    Bind {
+    /// Send this answer, which has no fields.
+    Answer {
         answer: Method<'static>,
         nowait: bool,
     },
@@ -49,6 +50,8 @@ pub(crate) enum AmqpContinuation {
         declaration: Box<QueueDeclaration>,
         nowait: bool,
     },
+    /// The parked frames of a [series](crate::declaring).
+    Series(Vec<SeriesFrame>),
     /// Message and consumer counts for declare-ok.
     CountQueue {
         name: Arc<str>,
@@ -99,6 +102,17 @@ pub(crate) enum AmqpContinuation {
     DetachChannel,
     /// The client closed the connection.
     CloseConnection,
+}
+
+impl AmqpContinuation {
+    /// The queue that declare-ok will name.
+    pub fn declared_queue(&self) -> Option<&Arc<str>> {
+        match self {
+            AmqpContinuation::DeclareQueue { declaration, .. } => Some(&declaration.name),
+            AmqpContinuation::CountQueue { name, .. } => Some(name),
+            _ => None,
+        }
+    }
 }
 
 /// The pending methods of a connection, by channel; 0 is the connection itself.

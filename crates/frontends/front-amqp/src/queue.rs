@@ -19,6 +19,7 @@ use gateway::access::Action;
 use jms::STOMP_SUBSCRIPTION;
 
 use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::declaring::CheckedDeclaration;
 use crate::pending::AmqpContinuation;
 
 /// An existing queue that the connection may use.
@@ -26,6 +27,14 @@ pub(crate) struct ResolvedQueue {
     pub id: QueueId,
     pub name: Arc<str>,
     pub queue_type: QueueType,
+}
+
+/// A queue.declare for a name that the user may configure.
+pub(crate) struct AuthorizedQueue {
+    declaration: QueueDeclaration,
+    /// The server has chosen the name.
+    is_ours: bool,
+    nowait: bool,
 }
 
 impl AmqpConnection {
@@ -39,60 +48,15 @@ impl AmqpConnection {
             return Ok(());
         }
         match *method {
-            Method::QueueDeclare {
-                queue,
-                passive: true,
-                nowait,
-                ..
-            } => {
-                let name = sharding::declared(scope.cx.names, stripped(queue));
-                self.authorize_any(Resource::Queue(&name), scope)?;
-                let queue = self.resolve_queue(&name, scope)?;
-                self.count_queue(at, queue, nowait, scope)
+            Method::QueueDeclare { passive: false, .. } => {
+                let asked = self.authorize_queue(method, scope)?;
+                scope.shared.counts.count_declared_queue();
+                let checked = self.check_queue(asked, scope)?;
+                self.declare(at, checked, scope)
             }
-            Method::QueueDeclare {
-                queue,
-                passive: false,
-                durable,
-                exclusive,
-                auto_delete,
-                nowait,
-                arguments,
-            } => {
-                let mut name = sharding::declared(scope.cx.names, stripped(queue));
-                let is_ours = name.is_empty();
-                if is_ours {
-                    name = self
-                        .client
-                        .rights()
-                        .generated_name(GENERATED_PREFIX, scope.cx);
-                }
-                let arguments = arguments.as_bytes().into();
-                let is_shared = durable && !exclusive && !auto_delete;
-                let name = name.into();
-                let declaration = QueueDeclaration {
-                    name,
-                    durable,
-                    exclusive,
-                    auto_delete,
-                    arguments,
-                    default_type: queue_type::default_of(scope.cx.names, is_shared),
-                };
-                self.declare_queue(at, declaration, is_ours, nowait, scope)
-            }
-            Method::QueueBind {
-                queue,
-                exchange,
-                routing_key,
-                nowait,
-                arguments,
-            } => {
-                sharding::refuse(scope.cx.names, "bind", queue)?;
-                let (edge, key) =
-                    self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
-                let answer = Method::QueueBindOk;
-                let what = AmqpContinuation::Bind { answer, nowait };
-                self.bind(at, edge, &key, arguments, what, scope)
+            Method::QueueDeclare { .. } | Method::QueueBind { .. } => {
+                let checked = self.check_queue_use(at, method, scope)?;
+                self.declare(at, checked, scope)
             }
             Method::QueueUnbind {
                 queue,
@@ -103,7 +67,7 @@ impl AmqpConnection {
                 sharding::refuse(scope.cx.names, "unbind", queue)?;
                 let (edge, key) =
                     self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
-                let what = AmqpContinuation::Bind {
+                let what = AmqpContinuation::Answer {
                     answer: Method::QueueUnbindOk,
                     nowait: false,
                 };
@@ -208,30 +172,110 @@ impl AmqpConnection {
         ))
     }
 
-    fn declare_queue(
+    /// Checks a passive queue.declare, or queue.bind.
+    pub fn check_queue_use(
         &mut self,
         at: MethodRef,
-        declaration: QueueDeclaration,
-        is_ours: bool,
-        nowait: bool,
+        method: &Method<'_>,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<CheckedDeclaration, AmqpError> {
+        match *method {
+            Method::QueueDeclare {
+                queue,
+                passive: true,
+                nowait,
+                ..
+            } => {
+                let name = sharding::declared(scope.cx.names, stripped(queue));
+                self.authorize_any(Resource::Queue(&name), scope)?;
+                let queue = self.resolve_queue(&name, scope)?;
+                Ok(CheckedDeclaration::ExistingQueue { queue, nowait })
+            }
+            Method::QueueBind {
+                queue,
+                exchange,
+                routing_key,
+                nowait,
+                arguments,
+            } => {
+                sharding::refuse(scope.cx.names, "bind", queue)?;
+                let (edge, key) =
+                    self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
+                let answer = Method::QueueBindOk;
+                let what = AmqpContinuation::Answer { answer, nowait };
+                let change = edge.bind(&key, arguments, scope.cx.names)?;
+                Ok(CheckedDeclaration::Change(change, what))
+            }
+            _ => unreachable!("the caller gives these methods only"),
+        }
+    }
+
+    /// Names the queue of a queue.declare that is not passive, and checks the right for it.
+    pub fn authorize_queue(
+        &self,
+        method: &Method<'_>,
         scope: &mut AmqpScope<'_, '_>,
-    ) -> Result<(), AmqpError> {
-        let name = Arc::clone(&declaration.name);
+    ) -> Result<AuthorizedQueue, AmqpError> {
+        let Method::QueueDeclare {
+            queue,
+            passive: false,
+            durable,
+            exclusive,
+            auto_delete,
+            nowait,
+            arguments,
+        } = *method
+        else {
+            unreachable!("the caller gives this method only")
+        };
+        let mut name = sharding::declared(scope.cx.names, stripped(queue));
+        let is_ours = name.is_empty();
+        if is_ours {
+            let rights = self.client.rights();
+            name = rights.generated_name(GENERATED_PREFIX, scope.cx);
+        }
+        let is_shared = durable && !exclusive && !auto_delete;
+        let declaration = QueueDeclaration {
+            name: name.into(),
+            durable,
+            exclusive,
+            auto_delete,
+            arguments: arguments.as_bytes().into(),
+            default_type: queue_type::default_of(scope.cx.names, is_shared),
+        };
         if is_ours {
             let queue_type = declaration.queue_type()?;
             if !queue_type::can_be_temporary(queue_type) {
                 return Err(AmqpError::server_named(queue_type::module_name(queue_type)));
             }
         }
-        self.authorize(Action::Configure, Resource::Queue(&name), scope)?;
-        scope.shared.counts.count_declared_queue();
+        self.authorize(Action::Configure, Resource::Queue(&declaration.name), scope)?;
+        Ok(AuthorizedQueue {
+            declaration,
+            is_ours,
+            nowait,
+        })
+    }
+
+    /// Compares a declaration with the existing queue, or checks it as that of a new one.
+    pub fn check_queue(
+        &self,
+        asked: AuthorizedQueue,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<CheckedDeclaration, AmqpError> {
+        let AuthorizedQueue {
+            declaration,
+            is_ours,
+            nowait,
+        } = asked;
+        let name = Arc::clone(&declaration.name);
         let known = scope.cx.names.queue(&name);
         if let Some(queue) = known
             && !queue.spec.implicit
         {
             declaration.compare(queue, self.session)?;
             let queue = self.resolve_queue(&name, scope)?;
-            return self.count_queue(at, queue, nowait, scope);
+            return Ok(CheckedDeclaration::ExistingQueue { queue, nowait });
         }
         if known.is_none() && !is_ours && is_reserved_name(&name) {
             return Err(AmqpError::reserved_prefix("queue", &name));
@@ -244,8 +288,7 @@ impl AmqpConnection {
             declaration: Box::new(declaration),
             nowait,
         };
-        let command = scope.cx.change(change);
-        self.request(at, what, scope, command)
+        Ok(CheckedDeclaration::Change(change, what))
     }
 
     /// Handles the answer to a declaration.
@@ -258,20 +301,24 @@ impl AmqpConnection {
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
         let name = Arc::clone(&declaration.name);
-        let created = match result {
-            Ok(CommandAnswer::Topology(TopologyAnswer::QueueDeclared { created, .. })) => created,
-            Ok(_) => false,
+        let status = match result {
+            Ok(CommandAnswer::Topology(TopologyAnswer::QueueDeclared { created, .. })) => {
+                created.then(QueueStatus::default)
+            }
+            // From a series.
+            Ok(CommandAnswer::Status(status)) => Some(status),
+            Ok(_) => None,
             Err(refusal) => {
                 // Another client created it first: compare with the existing one.
                 let Some(known) = scope.cx.names.queue(&name) else {
                     return Err(AmqpError::not_declared(ResourceKind::Queue, &name, refusal));
                 };
                 declaration.compare(known, self.session)?;
-                false
+                None
             }
         };
-        if created {
-            self.declare_ok(at.channel, name, QueueStatus::default(), nowait, scope);
+        if let Some(status) = status {
+            self.declare_ok(at.channel, name, status, nowait, scope);
             return Ok(());
         }
         let queue = self.resolve_queue(&name, scope)?;
@@ -279,7 +326,7 @@ impl AmqpConnection {
     }
 
     /// Requests the counts for declare-ok. This also renews the queue's lease.
-    fn count_queue(
+    pub fn count_queue(
         &mut self,
         at: MethodRef,
         queue: ResolvedQueue,
@@ -310,8 +357,12 @@ impl AmqpConnection {
             consumer_count: status.consumers,
         };
         self.send_unless(nowait, channel, &answer, scope);
+        self.set_last_queue(channel, Some(name));
+    }
+
+    pub fn set_last_queue(&mut self, channel: u16, name: Option<Arc<str>>) {
         if let Some(channel) = self.channels.find(channel) {
-            channel.last_queue = Some(name);
+            channel.last_queue = name;
         }
     }
 }

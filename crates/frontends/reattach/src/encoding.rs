@@ -8,6 +8,7 @@ use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, DeleteCondition, DeliveryOutcome, Exclusivity,
     MessageHead, PortableCommand, PortableCopy, Positions, StreamStart, TakeOver,
 };
+use broker::declaration_series::{SeriesOutcome, SeriesStep};
 use broker::drops::DropReason;
 use broker::event::{CommandAnswer, Delivery, Event, QueueStatus};
 use broker::filter::{FilterLimits, Predicate};
@@ -89,6 +90,7 @@ wire_structs! {
     PartitionId { address, number }
     QueueStatus { ready, unsettled, delayed, undelivered, awaiting_room, consumers }
     ReleaseCounts { attempts, releases }
+    SeriesOutcome { executed, refusal }
 }
 
 wire_enums! {
@@ -118,6 +120,8 @@ wire_enums! {
         19 => Worker(command),
         20 => Pause,
         21 => Unrouted(record),
+        // From machine version 6 on, like its answer.
+        40 => DeclareSeries { token, namespace, steps, creator },
     }
     WorkerCommand {
         1 => Barrier { token },
@@ -125,6 +129,10 @@ wire_enums! {
     }
     HandOffCommand {
         1 => Receipt(count),
+    }
+    SeriesStep {
+        1 => Change(change),
+        2 => Status(queue),
     }
     DropReason {
         1 => Alarm,
@@ -212,6 +220,7 @@ wire_enums! {
         5 => Status(status),
         6 => Offset(position),
         30 => HandOff(event),
+        40 => Series(outcome),
     }
     HandOffEvent {
         1 => Message { origin, answered, is_awaited, record, copies },

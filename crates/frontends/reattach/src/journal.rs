@@ -91,6 +91,7 @@ fn token_of(command: &Command) -> Option<Token> {
         Command::Barrier { token }
         | Command::Commit { token }
         | Command::Change { token, .. }
+        | Command::DeclareSeries { token, .. }
         | Command::DeleteQueue { token, .. }
         | Command::Purge { token, .. }
         | Command::Status { token, .. }

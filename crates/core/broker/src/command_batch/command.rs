@@ -8,6 +8,7 @@ use super::{
     IfDeleted, LeaseCommand, Positions,
 };
 use crate::bookmark::{BookmarkChange, BookmarkOwner};
+use crate::declaration_series::SeriesStep;
 use crate::drops::DropReason;
 use crate::event::DelayedPlace;
 use crate::filter::Predicate;
@@ -78,6 +79,16 @@ pub enum Command {
         token: Token,
         namespace: NamespaceId,
         changes: Vec<TopologyChange>,
+        /// As in `Change`.
+        creator: Option<Arc<str>>,
+    },
+    /// Executes [declarations](crate::declaration_series) in order, until one is refused. Answered with
+    /// [`CommandAnswer::Series`](crate::event::CommandAnswer::Series). A barrier, like `Change`. A worker may send it
+    /// from machine version 6 on.
+    DeclareSeries {
+        token: Token,
+        namespace: NamespaceId,
+        steps: Vec<SeriesStep>,
         /// As in `Change`.
         creator: Option<Arc<str>>,
     },

@@ -11,6 +11,7 @@ impl Command {
     pub fn surcharge(&self) -> u64 {
         match self {
             Command::ChangeAll { changes, .. } => changes.len() as u64 * cost::CHANGE,
+            Command::DeclareSeries { steps, .. } => steps.len() as u64 * cost::CHANGE,
             Command::Change { .. } | Command::DeleteQueue { .. } => cost::CHANGE,
             Command::SetQueueBookmarks { change, .. } => {
                 change.values.len() as u64 * cost::BOOKMARK

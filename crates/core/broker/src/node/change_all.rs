@@ -1,12 +1,15 @@
-//! Executes several changes of the topology as one: all are planned on a snapshot first, and their facts share a log
-//! entry.
+//! Executes the commands that have several changes of the topology.
+//!
+//! `ChangeAll` makes all or none: they are planned on a snapshot first, and their facts share a log entry. A
+//! [series](crate::declaration_series) makes one after the other, until one is refused.
 
 use std::sync::Arc;
 
 use super::Node;
 use super::batch_context::BatchContext;
 use super::change_reports::is_temporary;
-use crate::event::{CommandAnswer, ReportedAction, ReportedChange};
+use crate::declaration_series::{SeriesOutcome, SeriesStep};
+use crate::event::{CommandAnswer, QueueStatus, ReportedAction, ReportedChange};
 use crate::id::{NamespaceId, SessionId, Token};
 use crate::refusal::Refusal;
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact};
@@ -60,6 +63,45 @@ impl Node {
         cx.log_draft().keep_together(start);
         cx.effects.changes.append(&mut planned.reports);
         cx.answer_when_applied(session, token, Ok(CommandAnswer::Changes(planned.answers)));
+    }
+
+    pub(super) fn declare_series(
+        &mut self,
+        (session, token): (SessionId, Token),
+        namespace: NamespaceId,
+        steps: Vec<SeriesStep>,
+        creator: Option<Arc<str>>,
+        cx: &mut BatchContext<'_>,
+    ) {
+        let mut outcome = SeriesOutcome::default();
+        for step in steps {
+            let result = match step {
+                SeriesStep::Status(queue) => self.status_as_use(queue, cx.now),
+                SeriesStep::Change(change) => self
+                    .decide_change(session, namespace, change, None, creator.clone(), cx)
+                    .map(|answer| self.status_after(answer, cx)),
+            };
+            match result {
+                Ok(status) => outcome.executed.push(status),
+                Err(refusal) => {
+                    outcome.refusal = Some(refusal);
+                    break;
+                }
+            }
+        }
+        let answer = CommandAnswer::Series(Box::new(outcome));
+        cx.answer_when_applied(session, token, Ok(answer));
+    }
+
+    fn status_after(&mut self, answer: TopologyAnswer, cx: &BatchContext<'_>) -> QueueStatus {
+        self.copy_history(None, answer);
+        match answer {
+            // The shard does not have a queue whose creation is only decided.
+            TopologyAnswer::QueueDeclared { id, created: false } => {
+                self.status_as_use(id, cx.now).unwrap_or_default()
+            }
+            _ => QueueStatus::default(),
+        }
     }
 
     fn plan_all(

@@ -14,9 +14,9 @@ use crate::command_batch::{
 };
 use crate::dispatch::{DemandWatch, Dispatch, PendingGet};
 use crate::drops::DropReason;
-use crate::event::{CommandAnswer, Event, ReportedAction, ReportedChange};
+use crate::event::{CommandAnswer, Event, QueueStatus, ReportedAction, ReportedChange};
 use crate::id::{
-    ConsumerGroupId, ConsumerId, MessageRef, NamespaceId, PartitionId, Position, QueueId,
+    ConsumerGroupId, ConsumerId, MessageRef, Millis, NamespaceId, PartitionId, Position, QueueId,
     SessionId, ShardId, Token,
 };
 use crate::refusal::Refusal;
@@ -61,10 +61,12 @@ impl Node {
                 self.execute_change(session, token, namespace, change, requester, creator, cx),
             ChangeAll { token, namespace, changes, creator } =>
                 self.change_all((session, token), namespace, changes, creator, cx),
+            DeclareSeries { token, namespace, steps, creator } =>
+                self.declare_series((session, token), namespace, steps, creator, cx),
             DeleteQueue { token, namespace, name, condition } =>
                 self.execute_deletion(session, token, namespace, name, condition, cx),
             Purge { token, queue } => self.execute_purge(session, token, queue, cx),
-            Status { token, queue } => self.answer_status(session, token, queue, cx),
+            Status { token, queue } => cx.answer(session, token, self.status_as_use(queue, cx.now).map(CommandAnswer::Status)),
             Measure { token, queue } => cx.answer(session, token, self.measure(queue).ok_or_else(no_queue)),
             AwaitDemand { token, queue, has_demand } =>
                 self.await_demand(queue, DemandWatch { session, token, has_demand }, cx),
@@ -156,11 +158,32 @@ impl Node {
         session: SessionId,
         token: Token,
         namespace: NamespaceId,
-        mut change: Box<TopologyChange>,
+        change: Box<TopologyChange>,
         requester: Option<SessionId>,
         creator: Option<Arc<str>>,
         cx: &mut BatchContext<'_>,
     ) {
+        let sets_policies = change.sets_policies();
+        match self.decide_change(session, namespace, change, requester, creator, cx) {
+            Ok(answer) if sets_policies => {
+                self.apply_policies(namespace, Some((session, token, answer)));
+            }
+            // Answered when the messages are copied.
+            Ok(answer) if self.copy_history(Some((session, token)), answer) => {}
+            result => cx.answer_when_applied(session, token, result.map(CommandAnswer::Topology)),
+        }
+    }
+
+    /// Decides and reports the change of a session.
+    pub(super) fn decide_change(
+        &mut self,
+        session: SessionId,
+        namespace: NamespaceId,
+        mut change: Box<TopologyChange>,
+        requester: Option<SessionId>,
+        creator: Option<Arc<str>>,
+        cx: &mut BatchContext<'_>,
+    ) -> Result<TopologyAnswer, Refusal> {
         let outlasts_lead = self.log_temporary(session, &mut change);
         let is_temporary = is_temporary(self.planned.scope(namespace), &change);
         let replaced_user = match &*change {
@@ -176,7 +199,6 @@ impl Node {
                 cx.fact(ShardId::LOG, WorkerFact::Temporary(id).into());
             }
         }
-        let sets_policies = change.sets_policies();
         cx.effects.changes.push(ReportedChange {
             session: Some(requester.unwrap_or(session)),
             namespace,
@@ -186,14 +208,7 @@ impl Node {
             replaced_user,
             result: result.as_ref().map(|_| ()).map_err(Refusal::clone),
         });
-        match result {
-            Ok(answer) if sets_policies => {
-                self.apply_policies(namespace, Some((session, token, answer)));
-            }
-            // Answered when the messages are copied.
-            Ok(answer) if self.copy_history(Some((session, token)), answer) => {}
-            result => cx.answer_when_applied(session, token, result.map(CommandAnswer::Topology)),
-        }
+        result
     }
 
     fn execute_deletion(
@@ -232,18 +247,16 @@ impl Node {
         cx.log_draft().must_sync = true;
     }
 
-    fn answer_status(
+    /// Also restarts the idle limit of the queue.
+    pub(super) fn status_as_use(
         &mut self,
-        session: SessionId,
-        token: Token,
         queue: QueueId,
-        cx: &mut BatchContext<'_>,
-    ) {
-        self.watch_idle(queue, cx.now);
+        now: Millis,
+    ) -> Result<QueueStatus, Refusal> {
+        self.watch_idle(queue, now);
         let shard = self.shard(queue);
         let status = shard.dispatch.status(queue, &shard.state);
-        let result = status.map(CommandAnswer::Status).ok_or_else(no_queue);
-        cx.answer(session, token, result);
+        status.ok_or_else(no_queue)
     }
 
     fn await_demand(&mut self, queue: QueueId, watch: DemandWatch, cx: &mut BatchContext<'_>) {

@@ -198,7 +198,7 @@ impl Node {
             | Measure { token, .. } | AwaitDemand { token, .. } | Attach { token, .. } | Detach { token, .. }
             | Get { token, .. } | StartPartition { token, .. } | ScanDelayed { token, .. } | Recall { token, .. }
             | ReadBookmark { token, .. } | ChangeAll { token, .. } | SetQueueBookmarks { token, .. }
-            | ReadQueueBookmarks { token, .. }
+            | ReadQueueBookmarks { token, .. } | DeclareSeries { token, .. }
             | QueueHistory { token, .. } => return Some((token, Err(Refusal::ReadOnly))),
             Stream(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             Retained(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),

@@ -8,6 +8,7 @@ mod bookmark;
 mod branches;
 mod cold_queues;
 mod commits;
+mod declaration_series;
 mod deferred_work;
 mod delayed_returns;
 mod entry_size;

@@ -257,6 +257,7 @@ impl ScriptWorld {
                         | CommandAnswer::Bookmark(_)
                         | CommandAnswer::Changes(_)
                         | CommandAnswer::HandOff(_)
+                        | CommandAnswer::Series(_)
                         | CommandAnswer::StreamBounds(_)
                         | CommandAnswer::QueueBookmarks(_)
                         | CommandAnswer::Retained(_)),

@@ -3,5 +3,6 @@
 mod amqp_channels;
 mod amqp_command_order;
 mod amqp_handshake;
+mod amqp_series;
 mod amqp_served;
 mod transcripts;

@@ -175,6 +175,7 @@ impl Rights {
             | Command::End { .. } => Ok(()),
             // They have proofs of their own, or are only for operators and exceptions.
             Command::Publish { .. }
+            | Command::DeclareSeries { .. }
             | Command::PublishTooLarge { .. }
             | Command::Unrouted(_)
             | Command::Dismiss

@@ -1,10 +1,12 @@
 use std::time::Duration;
 
 use broker::command_batch::{AckMode, Command, CommandBatch, Credit, PortableCommand};
+use broker::declaration_series::{SeriesOutcome, SeriesStep};
 use broker::event::{CommandAnswer, Delivery, Event};
-use broker::id::{Index, Position, SessionId, Token};
+use broker::id::{Durability, Index, NamespaceId, Position, SessionId, Token};
 use broker::message_group::InMessageGroup;
 use broker::refusal::Refusal;
+use broker::topology::{QueueSpec, TopologyChange};
 use broker::workers::{PublishNotes, Unstored};
 use reattach::frame::{CoreNews, Step, ToCore, ToWorker};
 use reattach::{LinkNotice, WorkerLink};
@@ -216,6 +218,43 @@ fn a_drain_waits_for_a_purge_and_keeps_the_next_one() {
     reattach(&mut link);
     assert!(open(&mut link, PublishNotes::default()).is_empty());
     assert_eq!(link.take_frames(Index(0), NOW).len(), 1);
+}
+
+#[test]
+fn a_series_of_declarations_is_repeated_until_it_is_answered() {
+    let declared = TopologyChange::DeclareQueue(QueueSpec::new("q", Durability::Durable));
+    let series = Command::DeclareSeries {
+        token: Token(1),
+        namespace: NamespaceId(1),
+        steps: vec![
+            SeriesStep::Change(declared.into()),
+            SeriesStep::Status(LOGGED),
+        ],
+        creator: Some("ann".into()),
+    };
+    let mut link = registered();
+    send(&mut link, series.clone());
+    reattach(&mut link);
+    assert!(open(&mut link, PublishNotes::default()).is_empty());
+    let frames = link.take_frames(Index(0), NOW);
+    let Ok(ToCore::Commands { commands, .. }) = ToCore::decode(&frames[0]) else {
+        panic!("nothing is sent again");
+    };
+    assert!(matches!(&commands[..], [(SESSION, PortableCommand::Other(it))] if *it == series));
+    let outcome = SeriesOutcome {
+        executed: vec![Default::default()],
+        refusal: Some(Refusal::LowMemory),
+    };
+    let answer = Event::Done {
+        session: SESSION,
+        token: Token(1),
+        result: Ok(CommandAnswer::Series(outcome.into())),
+    };
+    let notices = tell(&mut link, events(vec![answer.clone()]));
+    assert!(matches!(&notices[..], [LinkNotice::Events(it)] if it.events() == [answer]));
+    reattach(&mut link);
+    open(&mut link, PublishNotes::default());
+    assert!(link.take_frames(Index(0), NOW).is_empty());
 }
 
 #[test]
