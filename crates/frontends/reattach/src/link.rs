@@ -21,6 +21,7 @@ use broker::id::{Index, MessageRef, ReactorId, SessionId, Token};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::refusal::Refusal;
+use broker::shared_bytes::{SharedBuffer, SharedBytes};
 use broker::topology::{LoggedChange, Topology, TopologyFact};
 use broker::workers::WorkerCommand;
 use gateway::served::ServedEvents;
@@ -37,7 +38,8 @@ const LAGGING_TIMEOUTS: u32 = 2;
 /// Acknowledgements get a barrier this often in T, or when so many are kept. Receipts wait as long.
 const BARRIERS_PER_TIMEOUT: u32 = 10;
 const KEPT_SETTLEMENTS_MAX: usize = 4096;
-/// With this much unsent or uncommitted, nothing more is parsed.
+/// With this much unsent or uncommitted, nothing more is parsed. Under a small limit of memory, the owner stops reading
+/// sooner: see [`WorkerLink::kept_bytes`].
 const KEPT_BYTES_MAX: usize = 16 << 20;
 /// The reports in one frame.
 const REPORTS_MAX: usize = 1024;
@@ -104,12 +106,16 @@ struct Questions {
     answered: u64,
 }
 
-/// The records of one frame.
-struct FrameRecords<'a>(BTreeMap<MessageRef, Cow<'a, [u8]>>);
+/// The records of one frame. A large frame comes with them, so that its bodies need no copy.
+struct FrameRecords<'a>(BTreeMap<MessageRef, Cow<'a, [u8]>>, Option<SharedBuffer>);
 
 impl Records for FrameRecords<'_> {
     fn record(&self, message: MessageRef) -> Option<&[u8]> {
         self.0.get(&message).map(|it| &**it)
+    }
+
+    fn share(&self, _message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
+        SharedBytes::within(self.1.clone()?, part)
     }
 
     fn with_properties(&self, record: &Record<'_>, visit: &mut dyn FnMut(&dyn Properties)) {
@@ -201,7 +207,7 @@ impl WorkerLink {
         }
         if !ToWorker::is_urgent(&frame) {
             self.arrived.push_back((now, frame));
-        } else if self.take_frame(&frame, now).is_err() {
+        } else if self.take_frame(frame, now).is_err() {
             self.end(DAMAGED);
         }
     }
@@ -267,6 +273,11 @@ impl WorkerLink {
         self.is_open() && question <= self.questions.answered && self.journal.bytes < KEPT_BYTES_MAX
     }
 
+    /// The memory of the commands that are unsent or uncommitted.
+    pub fn kept_bytes(&self) -> usize {
+        self.journal.bytes
+    }
+
     pub fn submit(&mut self, batch: CommandBatch) {
         for (session, mut command) in batch.into_portable() {
             let gives_up = match &mut command {
@@ -323,7 +334,7 @@ impl WorkerLink {
             && let Some((_, frame)) =
                 (self.arrived).pop_front_if(|(_, it)| ToWorker::changed(it) <= known)
         {
-            if self.take_frame(&frame, now).is_err() {
+            if self.take_frame(frame, now).is_err() {
                 self.end(DAMAGED);
             }
         }
@@ -346,7 +357,12 @@ impl WorkerLink {
         self.notices.push_back(LinkNotice::Ended(reason));
     }
 
-    fn take_frame(&mut self, frame: &[u8], now: Duration) -> Result<(), Undecodable> {
+    fn take_frame(&mut self, frame: Vec<u8>, now: Duration) -> Result<(), Undecodable> {
+        let (shared, frame): (Option<SharedBuffer>, _) = match frame.len() {
+            SharedBytes::LARGE_BYTES.. => (Some(Arc::new(frame)), Vec::new()),
+            _ => (None, frame),
+        };
+        let frame = shared.as_deref().map_or(&frame[..], AsRef::as_ref);
         match (ToWorker::decode(frame)?.news, self.phase) {
             (
                 CoreNews::Open {
@@ -364,7 +380,7 @@ impl WorkerLink {
                     self.journal.resolve(&notes, topology).into_iter().unzip();
                 let records = records.into_iter().flatten();
                 let records = records.map(|(message, record)| (message, record.into()));
-                self.pass_events(events, FrameRecords(records.collect()), Vec::new());
+                self.pass_events(events, FrameRecords(records.collect(), None), Vec::new());
             }
             (
                 CoreNews::Events {
@@ -385,7 +401,7 @@ impl WorkerLink {
                 let handed = self.hand_offs.take_delivered();
                 let handed = handed.iter().map(|(name, it)| (*name, Cow::from(&**it)));
                 let records = records.into_iter().chain(handed).collect();
-                self.pass_events(events, FrameRecords(records), output);
+                self.pass_events(events, FrameRecords(records, shared.clone()), output);
             }
             (CoreNews::Order(order), _) => self.notices.push_back(LinkNotice::Order(order)),
             (CoreNews::Topology(news), _) => {

@@ -7,6 +7,7 @@ use crate::bytes::Undecodable;
 use crate::id::{SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::record::Record;
+use crate::shared_bytes::SharedBytes;
 use crate::workers::PublishNumbers;
 
 #[derive(Clone, PartialEq, Debug)]
@@ -41,23 +42,28 @@ impl CommandBatch {
     /// If a publish has a producer or extras, or would create its queue.
     pub fn into_portable(mut self) -> Vec<(SessionId, PortableCommand<'static>)> {
         self.adopt_uploads();
-        let batches = self.batches.map(|batches| {
+        let mut batches = self.batches.map(|batches| {
             Vec::from_iter(batches.into_iter().map(|mut batch| {
                 batch.fill_bodies();
                 (Vec::from_iter(record_ranges(&batch.heads)), batch)
             }))
         });
-        let copy = |shard: ShardId, copies: PerShard<Option<BatchSlot>>| {
+        let mut copy = |shard: ShardId, copies: PerShard<Option<BatchSlot>>| {
             let place = copies[shard]?;
-            let ((ranges, batch), slot) = (&batches[shard][place.batch as usize], place.slot);
+            let (ranges, batch) = &mut batches[shard][place.batch as usize];
+            let slot = usize::from(place.slot);
+            let record = if ranges.len() == 1 && batch.records.len() >= SharedBytes::LARGE_BYTES {
+                // A copy would double the memory of a large message.
+                std::mem::take(&mut batch.records).into_vec()
+            } else {
+                batch.records[ranges[slot].clone()].to_vec()
+            };
             Some(PortableCopy {
-                head: batch.heads[usize::from(slot)].clone(),
-                record: batch.records[ranges[usize::from(slot)].clone()]
-                    .to_vec()
-                    .into(),
+                head: batch.heads[slot].clone(),
+                record: record.into(),
             })
         };
-        let portable = |command| match command {
+        let mut portable = |command| match command {
             Command::Publish {
                 token,
                 copies,

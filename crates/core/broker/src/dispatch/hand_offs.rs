@@ -142,16 +142,16 @@ impl Dispatch {
             && self.rations.take(owner, record_bytes.into())
     }
 
-    /// Whether a receiver may keep so many further copies of a record.
+    /// Whether a receiver may keep so many further copies of a record. `bytes_max` is its part of the memory.
     pub(crate) fn has_room_at(
         &self,
         receiver: ReactorId,
-        copies: usize,
-        record_bytes: u32,
+        (copies, record_bytes): (usize, u32),
+        bytes_max: u64,
     ) -> bool {
         let kept = self.hand_offs.bytes.get(&receiver).copied();
         kept.unwrap_or(0) + copies as u64 * (u64::from(record_bytes) + COPY_BYTES)
-            <= RECEIVER_BYTES_MAX
+            <= RECEIVER_BYTES_MAX.min(bytes_max)
     }
 
     /// No hand-off may overtake the messages that this log entry and earlier ones have for the queue.

@@ -1,5 +1,7 @@
 //! The parts of the limit for buffers that have no holder.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::MemoryAccount;
 
 /// In bytes. Most of these buffers also have a fixed size, and the smaller of the two applies. One message can exceed
@@ -17,6 +19,11 @@ pub struct BufferLimits {
 }
 
 impl MemoryAccount {
+    /// The bytes of [hand-offs](crate::hand_off) for one worker, if its node has as many workers as this one.
+    pub(crate) fn hand_off_bytes_max(&self) -> u64 {
+        self.limit_bytes().unwrap_or(u64::MAX) / 16 / self.0.workers.load(Relaxed).max(1)
+    }
+
     #[inline]
     pub fn buffer_limits(&self) -> BufferLimits {
         let limit = self.limit_bytes().and_then(|it| usize::try_from(it).ok());

@@ -188,10 +188,17 @@ impl Node {
             }
             queues.entry(owner.worker()?).or_default().push((id, owner));
         }
+        let bytes_max = self.visible.memory().hand_off_bytes_max();
+        // The receivers of a silent member must not fill the publishers' transit.
+        let unreceived_max = UNRECEIVED_BYTES_MAX.min(bytes_max / 4);
         let has_room = |(receiver, own): (&ReactorId, &Vec<OwnedQueue>)| {
             let known = self.workers.hand_offs.receivers.get(receiver);
-            known.map_or(0, |it| it.bytes) + u64::from(head.size) <= UNRECEIVED_BYTES_MAX
-                && (self.shards[ShardId::LOG].dispatch).has_room_at(*receiver, own.len(), head.size)
+            known.map_or(0, |it| it.bytes) + u64::from(head.size) <= unreceived_max
+                && (self.shards[ShardId::LOG].dispatch).has_room_at(
+                    *receiver,
+                    (own.len(), head.size),
+                    bytes_max,
+                )
         };
         (!queues.is_empty() && queues.iter().all(has_room)).then_some(queues)
     }

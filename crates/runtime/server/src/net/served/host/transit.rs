@@ -44,6 +44,6 @@ impl LinkTransit {
         while let Some((_, bytes)) = self.asked.pop_front_if(|it| link.may_parse(it.0)) {
             self.asked_bytes -= bytes;
         }
-        self.charge.set(self.asked_bytes);
+        self.charge.set(self.asked_bytes + link.kept_bytes());
     }
 }
