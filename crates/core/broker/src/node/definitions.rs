@@ -10,7 +10,6 @@
 //! Caveat: the first topology is then freed at once, in time proportional to its volatile objects.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use super::{MACHINE_VERSION_FIFTH, Node};
 use crate::bytes::Undecodable;
@@ -19,14 +18,13 @@ use crate::shard_state::WorkerFact;
 use crate::topology::{LoggedChange, TopologyFact};
 use crate::work::cost;
 
-/// The memory for the changes that this node's workers already have.
+/// The memory for the last changes.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
 /// What workers must learn.
 #[derive(Default)]
 pub(super) struct WatchedChanges {
     last: Index,
-    facts: Vec<Arc<TopologyFact>>,
     /// It has every change behind the log entry `forgotten`.
     history: VecDeque<LoggedChange>,
     forgotten: Index,
@@ -37,7 +35,7 @@ pub(super) struct WatchedChanges {
 
 impl Node {
     /// From the next lead on, if that is one of a cluster with machine version 5. The caller must then restore the
-    /// sessions at the beginning of each lead, and call [`Node::take_changes`] in every role.
+    /// sessions at the beginning of each lead, and call [`Node::forget_old_changes`] in every role.
     pub fn admit_workers(&mut self) {
         let last = self.applied();
         self.watched.get_or_insert(WatchedChanges {
@@ -57,13 +55,6 @@ impl Node {
         self.watched.as_ref().map_or(self.applied(), |it| it.last)
     }
 
-    /// The changes of the topology since the last call. The end of a lead's volatile objects is not among them.
-    pub fn take_changes(&mut self) -> Vec<Arc<TopologyFact>> {
-        self.forget_old_changes();
-        let watched = self.watched.as_mut();
-        watched.map_or_else(Vec::new, |it| std::mem::take(&mut it.facts))
-    }
-
     /// The applied changes behind a log entry. `None` if some of them are forgotten.
     pub fn changes_after(&self, index: Index) -> Option<Vec<LoggedChange>> {
         let watched = self.watched.as_ref().filter(|it| it.forgotten <= index)?;
@@ -71,7 +62,7 @@ impl Node {
         Some(watched.history.range(first..).cloned().collect())
     }
 
-    /// Only this call forgets changes.
+    /// The caller's own workers must have all changes.
     pub fn forget_old_changes(&mut self) {
         while let Some(watched) = &mut self.watched
             && watched.history_bytes > HISTORY_BYTES_MAX
@@ -109,7 +100,6 @@ impl Node {
     pub(super) fn watch_change(&mut self, index: Index, fact: Option<&TopologyFact>) {
         if let Some(watched) = &mut self.watched {
             watched.last = index;
-            watched.facts.extend(fact.cloned().map(Arc::new));
             let change = LoggedChange::new(index, fact);
             watched.history_bytes += change.memory_bytes();
             watched.history.push_back(change);

@@ -23,11 +23,9 @@ mod leading;
 mod reading;
 
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::time::Duration;
 
 use broker::id::Millis;
-use broker::topology::TopologyFact;
 use cluster::{BadPeerMessage, ElectionReason, MemberNumber, Outgoing, Replica, Standing};
 use gateway::event_loop::Engine;
 use store::Store;
@@ -163,9 +161,9 @@ impl BrokerEngine {
         self.node.admit_workers();
     }
 
-    /// See [`Node::take_changes`](broker::node::Node::take_changes).
-    pub fn take_applied_changes(&mut self) -> Vec<Arc<TopologyFact>> {
-        self.node.take_changes()
+    /// See [`Node::forget_old_changes`](broker::node::Node::forget_old_changes).
+    pub fn forget_old_changes(&mut self) {
+        self.node.forget_old_changes();
     }
 
     /// See [`Node::hold_changes`](broker::node::Node::hold_changes).

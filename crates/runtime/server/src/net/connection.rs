@@ -349,6 +349,25 @@ impl Connection {
         self.unread = bytes.into();
     }
 
+    /// Takes the last unread bytes.
+    pub fn split_off_unread(&mut self, count: usize) -> Vec<u8> {
+        let kept = self.unread.len() - count;
+        if kept == 0 {
+            return self.take_unread().into_vec();
+        }
+        let last = self.unread[kept..].to_vec();
+        self.unread.truncate(kept);
+        last
+    }
+
+    pub fn put_behind_unread(&mut self, bytes: Vec<u8>) {
+        if self.unread.is_empty() {
+            self.unread = bytes.into();
+        } else {
+            self.unread.extend_from_slice(&bytes);
+        }
+    }
+
     pub fn unread_len(&self) -> usize {
         self.unread.len()
     }

@@ -102,18 +102,15 @@ impl Reactor {
     pub(super) fn share_applied_changes(&mut self, has_led: bool) {
         if self.reattachment.is_some() {
             let engine = &mut self.event_loop.engine;
-            let mut facts = engine.take_applied_changes();
             let workers = &mut self.event_loop.connections.workers;
-            if has_led && self.event_loop.connections.hosts.core.is_some() {
-                facts.clear();
-            }
             let leads = engine.role() == EngineRole::Leads;
             if leads && !has_led {
                 // They replace those of the last lead, and must not let a blocked publisher through.
                 workers.set_alarms(blocking_alarms(&mut self.monitor, engine, Instant::now()));
             }
             workers.set_leads(leads);
-            workers.share_node(engine.node(), facts);
+            workers.share_node(engine.node(), Vec::new());
+            engine.forget_old_changes();
         }
     }
 

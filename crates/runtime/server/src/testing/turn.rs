@@ -89,17 +89,13 @@ impl<A: AccessControl> SimulatedNode<A> {
 
     fn share_node(&mut self) {
         if self.settings.reattaches {
-            let has_core = self.core().is_some();
             let (engine, workers) = (
                 &mut self.event_loop.engine,
                 &mut self.event_loop.connections.workers,
             );
-            let mut facts = engine.take_applied_changes();
-            if has_core {
-                facts.clear();
-            }
             workers.set_leads(self.lead.is_some());
-            workers.share_node(engine.node(), facts);
+            workers.share_node(engine.node(), Vec::new());
+            engine.forget_old_changes();
         }
     }
 

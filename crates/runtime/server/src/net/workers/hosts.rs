@@ -8,10 +8,13 @@ use broker::node::Node;
 use broker::topology::TopologyFact;
 use gateway::frontend::Alarms;
 use gateway::served::WorkerReach;
+use reattach::topology::NodeTopology;
 
 use super::{WorkerOrder, Workers};
 use crate::net::connection::Connection;
-use crate::net::served::host::{ArrivingSocket, HostOrder, HostStart, LinkStart, NodeState};
+use crate::net::served::host::{
+    ArrivingSocket, HostOrder, HostStart, LinkStart, NodeChanges, NodeState,
+};
 use crate::net::trunk::end::TrunkBatch;
 use crate::net::trunk::frame::CarriedId;
 use crate::nodes::relay::RelayAccount;
@@ -31,9 +34,7 @@ pub(super) struct SharedNode {
 impl SharedNode {
     fn state(&self, node: &Node) -> NodeState {
         NodeState {
-            topology: node.topology().clone(),
-            applied: node.applied(),
-            changed: node.last_change(),
+            shared: NodeTopology::of(node),
             alarms: self.alarms,
             lead: self.lead,
         }
@@ -42,8 +43,8 @@ impl SharedNode {
     fn is_known(&self, node: &Node) -> bool {
         self.told.as_ref().is_none_or(|told| {
             (told.alarms, told.lead) == (self.alarms, self.lead)
-                && (!self.counts_entries || told.changed == node.last_change())
-                && node.topology().is_unchanged_since(&told.topology)
+                && (!self.counts_entries || told.shared.changed == node.last_change())
+                && node.topology().is_unchanged_since(&told.shared.topology)
         })
     }
 }
@@ -130,11 +131,16 @@ impl Workers {
 
     /// Sends a state that has changed to all hosts at once.
     pub fn share_node(&mut self, node: &Node, facts: Vec<Arc<TopologyFact>>) {
-        if self.own.told.is_none() || facts.is_empty() && self.own.is_known(node) {
+        let Some(told) = &self.own.told else { return };
+        if facts.is_empty() && self.own.is_known(node) {
             return;
         }
-        let (state, facts) = (self.own.state(node), Arc::<[_]>::from(facts));
-        self.order_hosts(|| HostOrder::Node(Box::new(state.clone()), facts.clone()));
+        let logged = node.changes_after(told.shared.applied).unwrap_or_default();
+        let (state, changes) = (
+            self.own.state(node),
+            Arc::new(NodeChanges { facts, logged }),
+        );
+        self.order_hosts(|| HostOrder::Node(Box::new(state.clone()), Arc::clone(&changes)));
         self.own.told = Some(state);
         self.post_news();
     }

@@ -111,8 +111,14 @@ pub(crate) trait Gathering: TableOwner {
         Ok(messages)
     }
 
-    /// Must follow the last step of a turn: the hosts of followers wait until their nodes have applied a change.
+    /// Must follow the last step of a turn. The hosts of followers get its changes of the topology, and the warnings
+    /// of those that it has decided. Their nodes apply the changes at once.
     fn announce_changes(&mut self) {
+        let (engine, table) = self.engine_and_table();
+        if let Some((core, own)) = table.hosts.core.as_mut().zip(engine.replica()) {
+            let is_holding = core.keep_topology(engine.node(), own.number().0, since_boot());
+            self.engine().hold_changes(is_holding);
+        }
         if self.table().hosts.has_members() {
             let engine = self.engine();
             let changed = LogIndex::new(engine.node().last_change().0);

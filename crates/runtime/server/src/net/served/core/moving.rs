@@ -1,13 +1,14 @@
 //! Moves a client that has entered its virtual host to a host on its own node.
 //!
 //! While that host is registering, the client is not read, for at most T. A client that cannot move stays with this
-//! lead, and ends with it. So does a client of a node that stores no entries, where the next change of the topology
-//! would end it.
+//! lead, and ends with it. Below machine version 6, so does a client of a node that stores no entries, where the next
+//! change of the topology would end it.
 
 use std::borrow::Borrow;
 use std::time::Duration;
 
 use broker::id::SessionId;
+use broker::node::MACHINE_VERSION_SIXTH;
 use cluster::MemberNumber;
 use engine::BrokerEngine;
 use engine::clock::instant;
@@ -73,6 +74,7 @@ pub(crate) trait Moving: TableOwner {
             return (self.queued_host(session)).map_or(MoveProspect::Stays, MoveProspect::To);
         }
         let replica = engine.replica();
+        let replica = replica.filter(|it| it.machine_version() < MACHINE_VERSION_SIXTH);
         let is_stuck = |host: TrunkId| match (connections.hosts.home(host), replica) {
             (Some(HostHome::Member(it)), Some(own)) => own.is_stuck(MemberNumber(it.number)),
             _ => false,

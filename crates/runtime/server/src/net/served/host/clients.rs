@@ -19,6 +19,7 @@ use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
 use reattach::clients::ClientReport;
 
+use super::unchecked::UncheckedInput;
 use crate::net::connection::{Connection, PeerNews, PendingClose, SocketFlush};
 use crate::net::connection_table::send::PORTIONS_MAX;
 use crate::net::linger::WriteSide;
@@ -53,8 +54,7 @@ pub(crate) struct HostedClient {
     deadline: Option<Instant>,
     /// Its upload waits for memory.
     is_in_line: bool,
-    /// Its last input waits for an answer about the topology, and it is not read meanwhile.
-    is_unchecked: bool,
+    pub unchecked: UncheckedInput,
 }
 
 #[derive(Default)]
@@ -74,8 +74,8 @@ pub(crate) struct HostedClients {
     discarded: Vec<u8>,
     /// It only counts, for the account of memory. The core has the bound.
     output: OutputBudget,
-    /// Set in a host that reattaches: those whose input needs a question about the topology.
-    pub unasked: Option<Vec<SessionId>>,
+    /// Set in a host that reattaches: the reads that need a question about the topology, with their bytes.
+    pub unasked: Option<Vec<(SessionId, usize)>>,
     /// They follow the commands so far.
     pub reports: Vec<ClientReport>,
     pub progress: Vec<ClientReport>,
@@ -127,7 +127,7 @@ impl HostedClients {
             is_probed: false,
             deadline: None,
             is_in_line: false,
-            is_unchecked: false,
+            unchecked: UncheckedInput::default(),
         };
         self.clients.insert(session, Box::new(client));
         self.sessions.insert(id, session);
@@ -173,7 +173,7 @@ impl HostedClients {
         if let Some(client) = self.clients.get_mut(&session)
             && client.connection.readable
             && !client.is_input_ended
-            && !client.is_unchecked
+            && client.unchecked.has_room()
             && client.connection.may_read(&self.limits)
             && !std::mem::replace(&mut client.connection.queued, true)
         {
@@ -186,7 +186,7 @@ impl HostedClients {
         self.clients.get_mut(&session).is_some_and(|client| {
             client.connection.queued = false;
             !client.is_input_ended
-                && !client.is_unchecked
+                && client.unchecked.has_room()
                 && client.connection.may_read(&self.limits)
         })
     }
@@ -199,28 +199,35 @@ impl HostedClients {
         }
     }
 
-    /// Its unread bytes need a newer topology.
-    pub fn defer(&mut self, session: SessionId) {
+    /// Its last `count` unread bytes need a newer topology.
+    pub fn defer(&mut self, session: SessionId, count: usize) {
         match (&mut self.unasked, self.clients.get_mut(&session)) {
             (Some(unasked), Some(client)) => {
-                client.is_unchecked = true;
-                unasked.push(session);
+                let bytes = client.connection.split_off_unread(count);
+                client.unchecked.push(bytes);
+                unasked.push((session, count));
             }
             _ => self.resumed.push(session),
         }
     }
 
-    /// The topology is new enough for them.
+    /// The topology is new enough for its oldest deferred bytes.
     pub fn end_deferral(&mut self, session: SessionId) {
-        if let Some(client) = self.clients.get_mut(&session) {
-            client.is_unchecked = false;
-            self.resumed.push(session);
+        if let Some(client) = self.clients.get_mut(&session)
+            && let Some(bytes) = client.unchecked.pop()
+        {
+            client.connection.put_behind_unread(bytes);
+            if self.resumed.last() != Some(&session) {
+                self.resumed.push(session);
+            }
+            self.queue_read(session);
         }
     }
 
     /// Whether its socket or its unread bytes are about to be offered.
     pub fn has_input(&self, session: SessionId) -> bool {
-        (self.clients.get(&session)).is_some_and(|it| it.connection.queued || it.is_unchecked)
+        (self.clients.get(&session))
+            .is_some_and(|it| it.connection.queued || !it.unchecked.is_empty())
     }
 
     pub fn note_readiness(&mut self, session: SessionId, event: Readiness) {
@@ -467,7 +474,7 @@ impl ConnectionBuffers for HostedClients {
     }
 
     fn take_unread(&mut self, session: SessionId) -> PaddedBytes {
-        let client = self.client(session).filter(|it| !it.is_unchecked);
+        let client = self.client(session);
         client.map_or_else(PaddedBytes::default, |it| it.connection.take_unread())
     }
 

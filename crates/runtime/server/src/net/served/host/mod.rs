@@ -1,4 +1,5 @@
-//! The part of a worker that runs the front end of AMQP 0-9-1, on the topology of its own node.
+//! The part of a worker that runs the front end of AMQP 0-9-1, on the topology of its own node. In a cluster,
+//! it also has the [changes](reattach::topology) that only the leader has applied.
 //!
 //! A pass takes the core's events and orders, writes their answers, reads each ready socket once, gives the commands to
 //! its link, and writes again.
@@ -11,19 +12,21 @@ mod reading;
 mod reattaching;
 mod sockets;
 mod transit;
+mod unchecked;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::id::{ConsumerId, Index, Millis};
 use broker::map::IdMap;
-use broker::topology::{Topology, TopologyFact};
+use broker::topology::{LoggedChange, TopologyFact};
 use config::LimitsConfig;
 use engine::clock::{Clock, instant, since_boot};
 use gateway::frontend::Alarms;
 use gateway::frontend_call::FrontendCall;
 use gateway::served::{LoopSeed, ServedEvents};
 use reattach::clients::{ClientMove, ClientOrder, ClientReport};
+use reattach::topology::NodeTopology;
 use reattach::{LinkNotice, TrunkId};
 
 use super::queue::{BatchSlot, HostQueue};
@@ -40,8 +43,7 @@ pub(crate) use reattaching::ReattachingStart;
 pub(crate) enum HostOrder {
     /// Precedes all others.
     Begin(Box<(HostStart, NodeState)>),
-    /// With the changes of the topology since the last one.
-    Node(Box<NodeState>, Arc<[Arc<TopologyFact>]>),
+    Node(Box<NodeState>, Arc<NodeChanges>),
     /// A client of this node's lead. The order to serve it follows.
     Socket(CarriedId, Box<ArrivingSocket>),
     /// With the reason, and whether the server stops.
@@ -71,13 +73,18 @@ pub(crate) enum LinkStart {
 /// What a host knows of its own node.
 #[derive(Clone)]
 pub(crate) struct NodeState {
-    pub topology: Topology,
-    /// The topology is that of this log entry, and was last changed by `changed`.
-    pub applied: Index,
-    pub changed: Index,
+    pub shared: NodeTopology,
     pub alarms: Alarms,
     /// Each lead of this member has another number.
     pub lead: Option<u64>,
+}
+
+/// The changes of the topology since the last [`NodeState`].
+pub(crate) struct NodeChanges {
+    /// For a host with a queue.
+    pub facts: Vec<Arc<TopologyFact>>,
+    /// For a host that reattaches.
+    pub logged: Vec<LoggedChange>,
 }
 
 pub(crate) struct ArrivingSocket {
@@ -152,7 +159,7 @@ impl Host {
                 )
             }
             LinkStart::Reattaching(start) => (
-                CoreLink::Reattaching(Reattaching::new(start, entropy()())),
+                CoreLink::Reattaching(Reattaching::new(node.shared.clone(), start, entropy()())),
                 None,
             ),
         };
@@ -195,9 +202,15 @@ impl Host {
     /// [`Host::next_move`] must follow.
     pub fn execute(&mut self, order: HostOrder) {
         match (order, &mut self.link) {
-            (HostOrder::Node(node, facts), _) => {
+            (HostOrder::Node(node, changes), link) => {
+                let news = self.news.get_or_insert_default();
+                match link {
+                    CoreLink::Queue(_) => news.extend_from_slice(&changes.facts),
+                    CoreLink::Reattaching(own) => {
+                        own.link.follow_node(node.shared.clone(), &changes.logged);
+                    }
+                }
                 self.node = *node;
-                self.news.get_or_insert_default().extend_from_slice(&facts);
             }
             // The order to serve it belongs to an attempt that has ended.
             (HostOrder::Socket(_, socket), CoreLink::Reattaching(own)) if !own.is_ready() => {
@@ -250,14 +263,12 @@ impl Host {
     /// Takes the notices of the link, until one needs a socket.
     pub fn next_move(&mut self) -> Option<Box<ClientMove>> {
         loop {
-            self.share_news();
             let notice = match &mut self.link {
-                CoreLink::Queue(queue) => queue.notices.pop_front()?,
-                CoreLink::Reattaching(own) => {
-                    own.link.next_notice(self.node.applied, since_boot())?
-                }
+                CoreLink::Queue(queue) => queue.notices.pop_front(),
+                CoreLink::Reattaching(own) => own.link.next_notice(Index(0), since_boot()),
             };
-            match notice {
+            self.share_news();
+            match notice? {
                 LinkNotice::Events(events) => self.receive_events(events),
                 LinkNotice::Order(order) => {
                     if let Some(moved) = self.take_order(order) {
@@ -346,7 +357,7 @@ impl Host {
             }
             CoreLink::Reattaching(link) => {
                 let has_clients = clients.is_some_and(|it| !it.is_empty());
-                link.send(self.node.changed, has_clients, own, trunk);
+                link.send(has_clients, own, trunk);
             }
         }
         own.is_urgent |= std::mem::take(&mut self.has_released);

@@ -38,8 +38,12 @@ impl KnownLead {
 impl Host {
     pub(super) fn core_state(&self) -> CoreState {
         let (own, lead) = (&self.node, &self.lead);
+        let topology = match &self.link {
+            CoreLink::Queue(_) => &own.shared.topology,
+            CoreLink::Reattaching(it) => it.link.topology().expect("it follows its node"),
+        };
         let mut state = CoreState {
-            topology: own.topology.clone(),
+            topology: topology.clone(),
             alarms: own.alarms,
             is_recording: lead.state.is_recording,
         };
@@ -53,8 +57,13 @@ impl Host {
         state
     }
 
-    /// Must precede each notice.
+    /// Must precede the handling of each notice.
     pub(super) fn share_news(&mut self) {
+        if let CoreLink::Reattaching(own) = &mut self.link
+            && let Some(mut facts) = own.link.take_topology_news()
+        {
+            self.news.get_or_insert_default().append(&mut facts);
+        }
         let Some(facts) = self.news.take() else {
             return;
         };

@@ -180,13 +180,18 @@ impl HostedLoop {
             return;
         };
         let connection = &mut client.connection;
-        let in_front = connection.unread_is_short();
-        let before = if in_front { connection.unread_len() } else { 0 };
+        let (in_front, unread_bytes) = (connection.unread_is_short(), connection.unread_len());
+        let before = if in_front { unread_bytes } else { 0 };
+        let is_deferred = !client.unchecked.is_empty();
         let end = match connection.read(scratch, bytes_max) {
             SocketRead::WouldBlock => return,
             // TLS has no whole record yet.
             SocketRead::Bytes(count) if count == before => return,
             SocketRead::Bytes(count) => Ok(count),
+            SocketRead::Closed if is_deferred => {
+                connection.readable = true;
+                return client.unchecked.note_end();
+            }
             SocketRead::Closed => Err(None),
             SocketRead::TlsFailed(error) => Err(Some(error)),
         };
@@ -202,7 +207,10 @@ impl HostedLoop {
         if connection.readable {
             event_loop.left_input(session);
         }
-        match (in_front.then(|| &scratch[..count]), has_news()) {
+        match (
+            in_front.then(|| &scratch[..count]),
+            is_deferred || has_news(),
+        ) {
             (Some(bytes), false) => {
                 let consumed = event_loop.received(session, bytes);
                 (event_loop.connections).copy_unread(session, &bytes[consumed..]);
@@ -212,7 +220,10 @@ impl HostedLoop {
                 if let Some(bytes) = bytes {
                     event_loop.connections.copy_unread(session, bytes);
                 }
-                event_loop.connections.defer(session);
+                let clients = &mut event_loop.connections;
+                let unread = clients.client(session).map(|it| it.connection.unread_len());
+                let count = unread.unwrap_or(unread_bytes) - unread_bytes;
+                clients.defer(session, count);
                 if event_loop.connections.unasked.is_some() {
                     self.transit.add(count);
                 }

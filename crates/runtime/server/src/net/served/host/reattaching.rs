@@ -1,6 +1,7 @@
 //! What a cluster adds to a host: it [reattaches](reattach) its sessions to each lead, and keeps their entries for it.
 //!
-//! Input waits for a question about the topology. While the own node leads, it is parsed at once.
+//! Input is parsed at once while the own node leads, or the link has a [lease](reattach::topology). Otherwise it waits
+//! for a question about the topology.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -16,18 +17,17 @@ use gateway::frontend::Frontend;
 use gateway::report::ChurnCounters;
 use gateway::served::{FrontendSeed, LoopSeed, WorkerQuestion};
 use reattach::clients::{ClientEntry, ClientReport};
+use reattach::topology::NodeTopology;
 use reattach::{LAGGING, WorkerLink};
 
+use super::unchecked::UNCHECKED_BYTES_MAX;
 use super::{CoreLink, Host, HostedLoop};
-use crate::net::connection::READ_BYTES;
 use crate::net::trunk::frame::{DamagedTrunkFrame, TrunkFrame};
 use crate::net::trunk::parts::{Attempt, PartsInput, PartsOutput};
 use crate::net::workers::{LeaderBatch, Lease, OwnBatch, WorkerReport};
 use crate::nodes::relay::header::RelayHeader;
 use crate::nodes::relay::{ClusterTimeouts, RelayAccount, RelayCounters};
 
-/// With this much input waiting for answers, no socket is read. A small [transit](super::transit) stops sooner.
-const UNCHECKED_BYTES_MAX: usize = 4 << 20;
 /// A worker whose node was too far behind registers again after so many T.
 const LAGGING_PAUSE_TIMEOUTS: u32 = 4;
 
@@ -86,7 +86,7 @@ pub(super) struct Reattaching {
     output: PartsOutput,
     last_number: u64,
     entries: IdMap<SessionId, KeptEntry>,
-    /// Oldest first: a question, and the clients with their bytes that wait for its answer.
+    /// Oldest first: a question, the clients whose reads wait for its answer, and their bytes.
     unchecked: VecDeque<(u64, Vec<SessionId>, usize)>,
     /// Behind the last two batches for the own lead. Their answers slow the worker down to its pace.
     pacing: [u64; 2],
@@ -96,14 +96,13 @@ pub(super) struct Reattaching {
 }
 
 impl Reattaching {
-    pub fn new(start: ReattachingStart, random: u64) -> Box<Reattaching> {
+    pub fn new(node: NodeTopology, start: ReattachingStart, random: u64) -> Box<Reattaching> {
         let first = (start.frontend)();
+        let timeouts = (start.timeouts.election, start.timeouts.absence);
+        let mut link = WorkerLink::new(start.member, timeouts, first.confirmed_tokens());
+        link.follow_node(node, &[]);
         Box::new(Reattaching {
-            link: WorkerLink::new(
-                start.member,
-                (start.timeouts.election, start.timeouts.absence),
-                first.confirmed_tokens(),
-            ),
+            link,
             first,
             settings: start.settings,
             timeout: start.timeouts.election,
@@ -193,25 +192,32 @@ impl Reattaching {
         }
         hosted.transit.follow(&mut self.link);
         hosted.run_timers();
-        while let Some((_, sessions, _)) =
-            self.unchecked.pop_front_if(|it| self.link.may_parse(it.0))
-        {
+        // While this node has the lease, no other one answers a change.
+        let leads = self.is_at_own_lead() && lease != Lease::ENDLESS;
+        let knows_all = || {
+            if leads {
+                lease.holds() && !has_news()
+            } else {
+                self.link.has_lease(since_boot())
+            }
+        };
+        let is_checked = |question| self.link.may_parse(if knows_all() { 0 } else { question });
+        while let Some((_, sessions, _)) = self.unchecked.pop_front_if(|it| is_checked(it.0)) {
             for session in sessions {
                 hosted.event_loop.connections.end_deferral(session);
             }
         }
-        // Further input would wait for another answer, and these bytes with it.
+        // These bytes must be parsed before the end of their stream is read.
         hosted.event_loop.collect();
-        // While this node has the lease, no other one answers a change.
-        let leads = self.is_at_own_lead() && lease != Lease::ENDLESS;
-        hosted.read_ready(scratch, || !leads || !lease.holds() || has_news());
-        let clients = &mut hosted.event_loop.connections;
-        let sessions = std::mem::take(clients.unasked.get_or_insert_default());
-        if !sessions.is_empty() {
-            let unread = |it: &SessionId| Some(clients.client(*it)?.connection.unread_len());
-            // The beginning of a large frame is not new.
-            let bytes = sessions.iter().filter_map(unread);
-            let bytes = bytes.map(|it| it.min(READ_BYTES)).sum();
+        hosted.read_ready(scratch, || !knows_all());
+        let unasked = hosted
+            .event_loop
+            .connections
+            .unasked
+            .get_or_insert_default();
+        if !unasked.is_empty() {
+            let bytes = unasked.iter().map(|(_, bytes)| bytes).sum();
+            let sessions = unasked.drain(..).map(|(session, _)| session).collect();
             self.unchecked.push_back((self.link.ask(), sessions, bytes));
         }
     }
@@ -228,14 +234,7 @@ impl Reattaching {
         hosted.transit.follow(&mut self.link);
     }
 
-    /// `changed` is the last change in the topology of the event loop.
-    pub fn send(
-        &mut self,
-        changed: Index,
-        has_clients: bool,
-        own: &mut OwnBatch,
-        trunk: Option<&mut LeaderBatch>,
-    ) {
+    pub fn send(&mut self, has_clients: bool, own: &mut OwnBatch, trunk: Option<&mut LeaderBatch>) {
         if self.stage == AttemptStage::Begun && self.link.is_open() {
             self.stage = AttemptStage::Ready;
             self.link.report(ClientReport::Ready {
@@ -246,7 +245,8 @@ impl Reattaching {
         let (link, before) = (&self.link, self.leaving.len());
         (self.leaving).retain(|(question, _)| link.is_open() && !link.may_parse(*question));
         own.is_urgent |= self.leaving.len() < before;
-        let frames = self.link.take_frames(changed, since_boot());
+        self.link.set_has_clients(has_clients);
+        let frames = self.link.take_frames(Index(0), since_boot());
         if has_clients {
             self.count_relayed(frames.iter().map(Vec::len).sum());
         }

@@ -43,13 +43,13 @@ impl Host {
         (connection.read_paused, connection.backpressured) = (false, false);
         (connection.queued, connection.dirty) = (false, false);
         connection.put_before_unread([&*moved.unread, &input].concat());
-        let has_input = connection.unread_len() > 0;
+        let unread_bytes = connection.unread_len();
         let event_loop = &mut hosted.event_loop;
         (event_loop.connections).add(moved.socket, connection, socket.place);
         event_loop.import(session, peer, &moved.state);
         event_loop.connections.touch(session);
-        if has_input {
-            event_loop.connections.defer(session);
+        if unread_bytes > 0 {
+            event_loop.connections.defer(session, unread_bytes);
         }
         if let CoreLink::Reattaching(own) = &mut self.link {
             own.keep(moved.entry, socket.account);
