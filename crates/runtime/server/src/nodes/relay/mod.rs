@@ -37,7 +37,7 @@ pub struct RelayingMember {
 pub(crate) struct RelayCounters {
     /// Those whose bytes it carries.
     connections: AtomicUsize,
-    /// Those whose front end runs on its registered workers, also while it leads.
+    /// Those whose front end runs on its workers that reattach, also while it leads.
     served: AtomicUsize,
     descriptors: AtomicUsize,
     /// In both directions, before encryption.
