@@ -82,6 +82,17 @@ fn fill(cluster: &mut TestCluster, nodes: &[usize]) -> Result<(), String> {
     })
 }
 
+/// Until it stores no further entry.
+pub fn fill_follower(cluster: &mut TestCluster, full: usize) -> Result<(), String> {
+    cluster.wait("the follower lags because its disk is full", |cluster| {
+        cluster.nodes[full].fill_disk()?;
+        cluster.bench(&["--size", "65536", "--window", "8", "--fill", "8"])?;
+        let view = cluster.leader_view()?;
+        let member = view.member(&cluster.nodes[full].name);
+        expect(member["lag_code"] == "disk_full", &view.0)
+    })
+}
+
 fn purge_and_recover(trial: &mut ClusterTrial) -> Result<(), String> {
     trial.cluster.drop_ballast()?;
     trial

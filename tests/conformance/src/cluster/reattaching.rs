@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::disk_space::fill_follower;
 use super::java_recipes::DrivenProgram;
 use super::load::{LoadClient, PIKA};
 use super::machine::ELECTION_TIMEOUT;
@@ -36,6 +37,10 @@ pub const SCENARIOS: &[ClusterCase] = &[
             let count = trial.rounds.unwrap_or(100);
             rounds(trial, Duration::from_millis(1500), count)
         })
+    },
+    ClusterCase {
+        clients: CLIENTS,
+        ..ClusterCase::new("keeps AMQP connections at a full disk", full_disk)
     },
 ];
 
@@ -144,6 +149,35 @@ fn rounds(trial: &mut ClusterTrial, timeout: Duration, count: u32) -> Result<Str
     Ok(format!(
         ", confirms waited {handovers} at a handover, {kills} at a kill, and {restarts} at a stop"
     ))
+}
+
+/// The clients connect to a follower that stores no entries, declare their queues there, and outlast a handover.
+fn full_disk(trial: &mut ClusterTrial) -> Result<String, String> {
+    set_timeout(&trial.cluster, Duration::from_secs(3))?;
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    cluster.add_ballast(1)?;
+    cluster.wait_until_whole()?;
+    let [full, next] = others(cluster.wait_for_leader()?);
+    fill_follower(cluster, full)?;
+    let programs = CLIENTS.iter().map(|it| DrivenProgram::start(cluster, it));
+    let mut clients = Clients {
+        programs: programs.collect::<Result<_, _>>()?,
+    };
+    for node in NODES {
+        clients.tell(cluster, &format!("start {}", cluster.nodes[node].host))?;
+    }
+    clients.pause(cluster)?;
+    let before = cluster.wait("all clients are listed", listed_ids)?;
+    cluster.make_leader(next)?;
+    let pause = shown_times(&[clients.pause(cluster)?]);
+    let after = cluster.wait("all clients are listed again", listed_ids)?;
+    expect(before == after, "a connection has another id")?;
+    cluster.nodes[full].free_disk()?;
+    cluster.wait_until_whole()?;
+    clients.pause(cluster)?;
+    clients.tell(cluster, "finish")?;
+    Ok(format!(", confirms waited {pause} at the handover"))
 }
 
 fn restart(cluster: &mut TestCluster, clients: &mut Clients, node: usize) -> Result<(), String> {

@@ -4,6 +4,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::disk_space::fill_follower;
 use super::faults::{FaultLength, FaultTarget, NodeFault, strike};
 use super::load::{self, ClientWay};
 use super::machine::{ELECTION_TIMEOUT, ServerProgram};
@@ -398,13 +399,7 @@ fn client_of_full_follower(trial: &mut ClusterTrial) -> Result<String, String> {
     cluster.add_ballast(1)?;
     cluster.wait_until_whole()?;
     let full = others(cluster.wait_for_leader()?)[0];
-    cluster.wait("the follower lags because its disk is full", |cluster| {
-        cluster.nodes[full].fill_disk()?;
-        cluster.bench(&["--size", "65536", "--window", "8", "--fill", "8"])?;
-        let view = cluster.leader_view()?;
-        let member = view.member(&cluster.nodes[full].name);
-        expect(member["lag_code"] == "disk_full", &view.0)
-    })?;
+    fill_follower(cluster, full)?;
     cluster.bench_at(full, "new", &["--fill", "3"])?;
     expect(cluster.messages("new")? == 3, "messages are missing")?;
     Ok(String::new())

@@ -1,6 +1,8 @@
 //! Clients of AMQP 0-9-1, which their own node serves and reattaches to the next leader.
 
 use std::io::Write;
+use std::net::Shutdown;
+use std::thread;
 use std::time::Duration;
 
 use amqp::client::{ack, bind, consume, declare, encoded, exchange, exclusive, get, publish};
@@ -134,6 +136,39 @@ fn an_answered_change_holds_at_the_other_nodes() {
         other.0.write_all(&message(&name, b"x")).unwrap();
         let refusal = other.wait_for(CHANNEL_CLOSE).unwrap();
         assert!(String::from_utf8_lossy(&refusal).contains("ACCESS_REFUSED"));
+    });
+}
+
+/// The declarations keep the follower without a lease, so the end of the stream is read behind input that waits.
+#[test]
+fn a_burst_beside_declarations_arrives_whole_although_its_client_closes_at_once() {
+    const MESSAGES: u64 = 60;
+    let nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|leader, follower| {
+        let mut declarer = SteppingClient::guest(nodes.at(leader, "amqp"));
+        let queue = name_of(&declarer);
+        declarer.call(declare(&queue), DECLARED);
+        let senders = [10, 100_000].map(|bytes| {
+            let mut sender = SteppingClient::guest(nodes.at(follower, "amqp"));
+            let burst = message(&queue, &vec![7; bytes]).repeat(MESSAGES as usize);
+            move || {
+                sender.0.write_all(&burst).unwrap();
+                sender.0.shutdown(Shutdown::Write).unwrap();
+                sender.ends();
+            }
+        });
+        thread::scope(|scope| {
+            let senders = senders.map(|it| scope.spawn(it));
+            for number in 0.. {
+                declarer.call(exclusive(&format!("{queue}-{number}")), DECLARED);
+                if senders.iter().all(|it| it.is_finished()) {
+                    break;
+                }
+            }
+        });
+        nodes.until("all messages are stored", || {
+            nodes.ask(leader, &format!("queue show {queue}"))["queue"]["ready"] == 2 * MESSAGES
+        });
     });
 }
 
