@@ -66,7 +66,8 @@ impl Node {
             DeleteQueue { token, namespace, name, condition } =>
                 self.execute_deletion(session, token, namespace, name, condition, cx),
             Purge { token, queue } => self.execute_purge(session, token, queue, cx),
-            Status { token, queue } => cx.answer(session, token, self.status_as_use(queue, cx.now).map(CommandAnswer::Status)),
+            Status { token, queue } =>
+                cx.answer(session, token, self.status_as_use(queue, cx.now).map(CommandAnswer::Status)),
             Measure { token, queue } => cx.answer(session, token, self.measure(queue).ok_or_else(no_queue)),
             AwaitDemand { token, queue, has_demand } =>
                 self.await_demand(queue, DemandWatch { session, token, has_demand }, cx),
