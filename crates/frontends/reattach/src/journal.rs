@@ -28,6 +28,8 @@ pub(crate) type OwnedCommand = PortableCommand<'static>;
 pub(crate) const COMMAND_BYTES: usize = 128;
 /// A frame ends with the command or the transaction that exceeds this.
 const FRAME_BYTES: usize = 1 << 20;
+/// An empty list keeps space for this many. That of a burst would take megabytes in each worker.
+const IDLE_ENTRIES_MAX: usize = 512;
 
 #[derive(Default)]
 pub(crate) struct Journal {
@@ -331,6 +333,11 @@ impl Journal {
     pub fn committed(&mut self, through: u64) {
         while let Some(publish) = self.publishes.pop_front_if(|it| it.number <= Some(through)) {
             self.bytes -= bytes_of(&publish.command);
+        }
+        for list in [&mut self.unsent, &mut self.publishes, &mut self.settlements] {
+            if list.is_empty() {
+                list.shrink_to(IDLE_ENTRIES_MAX);
+            }
         }
     }
 

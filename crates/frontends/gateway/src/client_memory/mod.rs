@@ -41,8 +41,11 @@ pub(crate) const PLAIN_BYTES: usize = 2 << 10;
 pub(crate) const TLS_BYTES: usize = 16 << 10;
 /// Less unfinished input never waits, so acknowledgements and small requests always arrive.
 const FREE_INPUT_BYTES: usize = 4 << 10;
-/// More unfinished input is an upload. It counts twice, for the copy that storing it needs.
+/// More unfinished input is an upload.
 const UPLOAD_BYTES_MIN: usize = 128 << 10;
+/// An upload also counts for the copy that storing it needs. A worker of a cluster makes a further one for its frame.
+const UPLOAD_COPIES: u64 = 2;
+const FRAMED_UPLOAD_COPIES: u64 = 3;
 /// A connection that has no room for a full read gets short ones.
 const FULL_READ_BYTES: usize = 256 << 10;
 const SHORT_READ_BYTES: usize = 16 << 10;
@@ -90,6 +93,7 @@ struct ClientCharges {
     own: MemoryCharge,
     input: MemoryCharge,
     upload: MemoryCharge,
+    upload_copies: u64,
     output: MemoryCharge,
     socket_bytes: usize,
     unread_bytes: usize,
@@ -131,6 +135,7 @@ impl ClientMemory {
             own: holder.charge(MemoryKind::Connections, socket_bytes as u64),
             input: holder.charge(MemoryKind::Input, 0),
             upload: holder.charge(MemoryKind::Uploads, 0),
+            upload_copies: (session.worker()).map_or(UPLOAD_COPIES, |_| FRAMED_UPLOAD_COPIES),
             output: holder.charge(MemoryKind::Output, 0),
             socket_bytes,
             unread_bytes: 0,
@@ -348,7 +353,7 @@ impl ClientCharges {
         // With the rounding, most reads change no sum.
         self.own.set(own.next_multiple_of(1024) as u64);
         self.input.set(input.next_multiple_of(1024) as u64);
-        self.upload.set(2 * upload as u64);
+        self.upload.set(self.upload_copies * upload as u64);
     }
 
     fn is_upload(&self) -> bool {
