@@ -6,6 +6,7 @@
 //! - `streams`: the same for the stream protocol, and its limits of memory.
 //! - `crowds`: the random requests of all clients cost the same among n and among 10 n objects that they do not name.
 //! - `greed`: the sum of all requests of one user stays within the limit of memory and the budget of a turn.
+//! - `ordinary`: the opposite. Usual loads meet no refusal and no alarm in a small container.
 //!
 //! The server also works unasked: it takes statistics and writes checkpoints. So a cost counts only if it repeats.
 //!
@@ -14,6 +15,7 @@
 mod allocator;
 mod crowds;
 mod greed;
+mod ordinary;
 mod products;
 mod streams;
 

@@ -11,7 +11,7 @@
 //! counted; `cargo xtask bench bystander` measures processor time.
 
 mod bodies;
-mod client;
+pub(super) mod client;
 mod scenes;
 mod stage;
 mod turns;
@@ -59,9 +59,7 @@ fn a_greedy_user_hurts_no_other() {
         for (first, interface) in (seed..).zip(Interface::all()) {
             for (number, &scene) in (first..).zip(Scene::of(interface)) {
                 let name = format!("{interface:?} {scene:?}");
-                let mut shape = Shape::draw(first + number / SEEDS);
-                // A leader keeps 3 to 5 MB more after this scene, which do not follow its limit of memory.
-                shape.is_cluster &= scene != Scene::Keys;
+                let shape = Shape::draw(first + number / SEEDS);
                 let run = || {
                     violation(scene, interface, seed, shape, None).map(|text| (name.clone(), text))
                 };
