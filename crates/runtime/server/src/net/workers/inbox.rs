@@ -50,6 +50,11 @@ impl<T> Inbox<T> {
         }
     }
 
+    /// The receiver is awake, and takes the items before its next poll.
+    pub fn skip_wake(&self) {
+        lock(&self.posted).is_woken = true;
+    }
+
     pub fn is_woken(&self) -> bool {
         lock(&self.posted).is_woken
     }

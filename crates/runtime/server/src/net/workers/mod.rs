@@ -151,6 +151,8 @@ pub(crate) struct Workers {
     workers: Vec<WorkerHandle>,
     /// The only worker, if it has no thread.
     inline: Option<Box<Worker>>,
+    /// The last poll has found that worker's sockets ready.
+    is_inline_ready: bool,
     has_threads: bool,
     /// That of the reactor's poll, if there are threads.
     registry: Option<Registry>,
@@ -318,7 +320,13 @@ impl Workers {
     }
 
     /// `reports` must be empty. Returns the trunk that their frames belong to.
-    pub fn take_reports(&self, number: usize, reports: &mut Vec<WorkerReport>) -> TrunkEnd {
+    ///
+    /// The worker without a thread first reads its ready sockets, so that a request and its answer take one turn.
+    pub fn take_reports(&mut self, number: usize, reports: &mut Vec<WorkerReport>) -> TrunkEnd {
+        if std::mem::take(&mut self.is_inline_ready) {
+            self.workers[number].reports.skip_wake();
+            self.run_inline();
+        }
         self.workers[number].reports.take(reports);
         self.workers[number].end.clone()
     }
@@ -329,7 +337,7 @@ impl Workers {
 
     pub fn note_inline_readiness(&mut self) {
         if let Some(worker) = &mut self.inline {
-            worker.has_events = true;
+            (worker.has_events, self.is_inline_ready) = (true, true);
         }
     }
 
