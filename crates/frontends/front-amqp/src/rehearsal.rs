@@ -11,7 +11,7 @@ use declarations::rabbitmq::sharding;
 use declarations::resource::Resource;
 use gateway::access::Action;
 use gateway::guard::Rehearsal;
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 
 use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope};
 use crate::consuming::consumed;
@@ -116,7 +116,7 @@ impl AmqpConnection {
                         session,
                         user,
                         namespace,
-                        Succession::Names(None),
+                        LoginNeeds::Names(None),
                     )
             }
             (AmqpEvent::Method { channel, method }, _) => {

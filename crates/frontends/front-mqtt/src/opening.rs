@@ -18,7 +18,7 @@ use declarations::mqtt_sessions::durable_session;
 use formats::language::StoredLanguage;
 use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 use gateway::guard::MqttSessionUse;
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 use mqtt::{
     MqttConnAck, MqttConnect, MqttPacket, MqttProperties, MqttProperty, MqttReason, MqttVersion,
     MqttWill,
@@ -229,7 +229,7 @@ impl MqttConnection {
         let namespace = cx.topology.namespace(claim.vhost());
         let client = namespace.map(|it| (it.id, Arc::clone(&self.client_id)));
         let holder = client.and_then(|it| directory.predecessor_of(&it));
-        cx.must_wait_for_predecessors(self.session, user, namespace, Succession::ClientId(holder))
+        cx.must_wait_for_predecessors(self.session, user, namespace, LoginNeeds::ClientId(holder))
     }
 
     pub fn rights_decided(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {

@@ -55,6 +55,7 @@ impl StreamConnection {
         }
         if let Some(sequence) = sequence.clone() {
             let stream = queue.id;
+            scope.cx.connections.set_has_names(self.session);
             self.command(StreamCommand::DeclarePublisher { stream, sequence }, scope)?;
         }
         let publisher = DeclaredPublisher {

@@ -3,7 +3,7 @@
 use broker::topology::Route;
 use declarations::rabbitmq::super_stream;
 use gateway::guard::{Rehearsal, StreamUse};
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 use stream::{StreamFrame, StreamRequest};
 
 use crate::connection::{StreamConnection, StreamPhase};
@@ -20,7 +20,7 @@ impl StreamConnection {
             .filter(|_| self.phase == StreamPhase::Tuning);
         user.is_some_and(|user| {
             cx.must_wait_to_enter(session, user, namespace, None)
-                || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(None))
+                || cx.must_wait_for_predecessors(session, user, namespace, LoginNeeds::Names(None))
         })
     }
 

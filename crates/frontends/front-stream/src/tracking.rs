@@ -65,6 +65,7 @@ impl StreamConnection {
             scope.cx.topology.limit_met(self.session, Limit::NAME);
             return Err(StreamCode::PRECONDITION_FAILED);
         }
+        scope.cx.connections.set_has_names(self.session);
         let values = vec![(StreamTracking::Offset.bookmark(name), Some(offset))];
         let command = Command::SetQueueBookmarks {
             token: StreamToken::StoredOffset.into(),
@@ -106,6 +107,7 @@ impl StreamConnection {
         stream: &str,
         scope: &mut StreamScope<'_, '_>,
     ) -> Result<(), StreamCode> {
+        scope.cx.connections.set_has_names(self.session);
         let command = Command::ReadQueueBookmarks {
             token: StreamToken::Request.into(),
             queue: self.permitted_stream(StreamUse::Read, stream, scope)?.id,

@@ -32,7 +32,7 @@ pub const PREDECESSOR_WAIT_MS: u64 = 2_000;
 
 /// What a new connection may need of its client's last one, besides the place under a limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Succession {
+pub enum LoginNeeds {
     /// All that it can have for itself depends on its client id. With the connection that has that id now.
     ClientId(Option<SessionId>),
     /// It can name queues, consumers or publishers later, and may have a client id as well.
@@ -40,7 +40,7 @@ pub enum Succession {
 }
 
 /// A login, as the server looks for its predecessors.
-pub struct SucceedingLogin<'a> {
+pub struct ArrivingLogin<'a> {
     pub session: SessionId,
     pub user: &'a str,
     pub id_holder: Option<SessionId>,
@@ -72,9 +72,31 @@ impl Context<'_> {
         session: SessionId,
         user: &User,
         namespace: Option<&Namespace>,
-        succession: Succession,
+        needs: LoginNeeds,
     ) -> bool {
-        let _ = (session, user, namespace, succession);
-        false
+        let Some(namespace) = namespace else {
+            return false;
+        };
+        let of_user = self
+            .topology
+            .user(user.id())
+            .and_then(|it| it.connections_max);
+        let limits = [namespace.spec.connections_max, of_user];
+        let counts = self.connections.connection_counts(namespace.id, user.id());
+        let is_at_limit =
+            (limits.iter().zip(counts)).any(|(max, count)| max.is_some_and(|it| count >= it));
+        let (id_holder, is_predecessor): (_, Option<&dyn Fn(SessionId) -> bool>) = match needs {
+            LoginNeeds::ClientId(holder) | LoginNeeds::Names(holder) if is_at_limit => {
+                (holder, Some(&|_| true))
+            }
+            LoginNeeds::ClientId(holder) => (holder, None),
+            LoginNeeds::Names(holder) => (holder, None),
+        };
+        self.connections.awaits_predecessors(&ArrivingLogin {
+            session,
+            user: user.id(),
+            id_holder,
+            is_predecessor,
+        })
     }
 }

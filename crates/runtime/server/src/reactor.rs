@@ -541,6 +541,10 @@ impl Reactor {
             outgoing,
             self.refusal_timeout(),
             of_hosts,
+            self.event_loop
+                .connections
+                .predecessors
+                .timeout(Instant::now()),
             self.sockets_timeout(),
         ];
         timeouts.into_iter().flatten().min()

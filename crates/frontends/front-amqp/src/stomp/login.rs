@@ -7,7 +7,7 @@ use declarations::rabbitmq::names;
 use gateway::access::{Credentials, Denied, Login, User, UserKind};
 use gateway::frontend::TlsIdentity;
 use gateway::guard::Rights;
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
 use super::error::{AdapterError, AdapterResult};
@@ -166,7 +166,7 @@ impl StompAdapter {
         let (cx, session) = (&mut *scope.cx, conn.session);
         if let Ok(user) = &result
             && (cx.must_wait_to_enter(session, user, namespace, None)
-                || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(None)))
+                || cx.must_wait_for_predecessors(session, user, namespace, LoginNeeds::Names(None)))
         {
             self.liveness.stop();
             self.login.insert(login).proven = result.ok();

@@ -1,7 +1,7 @@
 //! The [rehearsals](gateway::guard::Rehearsal) of frames. The dialects and the nodes have those of their links.
 
 use amqp10::{Open, Performative};
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 
 use super::{Amqp10Connection, Amqp10Phase};
 use crate::address;
@@ -17,7 +17,7 @@ pub(super) fn open_must_wait(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -
     let (cx, session) = (&mut *scope.cx, client.session);
     client.rights.user().is_some_and(|user| {
         cx.must_wait_to_enter(session, user, namespace, None)
-            || cx.must_wait_for_predecessors(session, user, namespace, Succession::Names(holder))
+            || cx.must_wait_for_predecessors(session, user, namespace, LoginNeeds::Names(holder))
     })
 }
 

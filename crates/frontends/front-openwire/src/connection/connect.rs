@@ -6,7 +6,7 @@ use declarations::activemq::error::OpenwireError;
 use gateway::access::{ADMINISTRATOR, Denied, User};
 use gateway::frontend::{CloseMode, EntryRefusal};
 use gateway::guard::Rights;
-use gateway::predecessors::Succession;
+use gateway::predecessors::LoginNeeds;
 use openwire::{ConnectionInfo, ExceptionClass};
 
 use super::OpenwireConnection;
@@ -56,7 +56,7 @@ impl OpenwireConnection {
                 session,
                 &user,
                 namespace,
-                Succession::ClientId(holder),
+                LoginNeeds::ClientId(holder),
             )
         {
             (scope.client.login, scope.client.awaits_login) = (Some(Ok(user)), true);

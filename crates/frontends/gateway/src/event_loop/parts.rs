@@ -52,7 +52,7 @@ pub trait Engine {
     /// Whether any alarm is raised. Called once per change; a lead begins without one.
     fn set_alarm(&mut self, is_raised: bool);
 
-    /// The node, only for the trunks of [registered workers](broker::workers).
+    /// The node, only for the trunks of [registered workers](broker::workers), and for [`crate::predecessors`].
     fn own_node(&self) -> Option<&Node> {
         None
     }

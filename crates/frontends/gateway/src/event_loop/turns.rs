@@ -8,6 +8,7 @@ use broker::work::{TURN, WorkAccount};
 use formats::conversions::Conversions;
 
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
+use crate::guard::WaitEnd;
 use crate::input_turns::{InputTurns, WaitingInput};
 
 /// The heartbeats of a waiting connection are not read, so it counts as alive at this interval.
@@ -79,6 +80,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 self.received(session, &[]);
             }
         }
+    }
+
+    /// A login waits no longer for its [predecessors](crate::predecessors).
+    pub fn predecessors_ended(&mut self, session: SessionId) {
+        self.end_wait(session, WaitEnd::TryAgain);
     }
 
     pub(super) fn renew_budgets(&mut self) {

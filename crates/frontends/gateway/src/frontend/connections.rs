@@ -10,6 +10,7 @@ use super::{AdvertisedAddress, ListenerTraits, Protocol, TlsIdentity};
 use crate::access::User;
 use crate::dial::{DialFailure, Dialler, Endpoint};
 use crate::output_budget::OutputBudget;
+use crate::predecessors::ArrivingLogin;
 use crate::refused_change::RefusedChange;
 
 /// Buffer limit of an unauthenticated connection: unread plus unsent bytes. Every frame that
@@ -89,6 +90,13 @@ pub trait Connections {
     /// Counts a connection for the id of a user, unless that has `connections_max` others. Returns whether it
     /// is counted. Later users of the same connection are not counted.
     fn set_user(&mut self, session: SessionId, user: &Arc<str>, connections_max: u64) -> bool;
+    /// See [`Context::must_wait_for_predecessors`](super::Context::must_wait_for_predecessors).
+    fn awaits_predecessors(&mut self, _login: &ArrivingLogin<'_>) -> bool {
+        false
+    }
+    /// The connection uses a name that the broker does not connect with its session. It becomes a
+    /// [predecessor](crate::predecessors) of its client's next one.
+    fn set_has_names(&mut self, _session: SessionId) {}
     /// How many connections are assigned to a namespace, and how many are counted for a user.
     fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2];
     /// Sets the user and the client's own name for the operator's log. Called once.

@@ -12,7 +12,8 @@ pub enum Signal<'a> {
     ShowedLife,
     /// The answer to a [`Login::Pending`](crate::access::Login::Pending).
     LoginFinished(Result<User, Denied>),
-    /// The decisions that a [rehearsal](crate::guard::Rehearsal) has waited for are known.
+    /// The decisions that a [rehearsal](crate::guard::Rehearsal) has waited for are known, or the
+    /// [predecessors](crate::predecessors) of a login have ended.
     RightsDecided,
     /// The user's permissions have changed. Only sent with [`Revocation::EndsConsumers`](super::Revocation).
     RightsChanged,

@@ -7,6 +7,7 @@ use gateway::frontend::CloseMode;
 
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
+use crate::net::connection_table::logins::WaitingLogins;
 use crate::net::linger::WriteSide;
 use crate::net::owner::{OwnerParts, TableOwner};
 
@@ -16,8 +17,14 @@ pub(crate) const CLOSES_MAX: usize = (TURN / cost::CLOSE) as usize;
 impl<O: TableOwner> Closing for O {}
 
 pub(crate) trait Closing: TableOwner {
-    /// Closes the connections that were asked to close and are ready for it, at most `count_max`.
+    /// Closes the connections that were asked to close and are ready for it, at most `count_max`. Then lets the logins go
+    /// on that have waited for them.
     fn close_ended(&mut self, count_max: usize) {
+        self.close_ready(count_max);
+        self.continue_logins();
+    }
+
+    fn close_ready(&mut self, count_max: usize) {
         let ending = self.table().take_closing();
         if ending.is_empty() {
             return;

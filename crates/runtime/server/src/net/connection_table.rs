@@ -5,6 +5,7 @@ mod dials;
 mod entries;
 mod held;
 mod interfaces;
+pub(crate) mod logins;
 pub(crate) mod send;
 
 use std::collections::VecDeque;
@@ -32,6 +33,7 @@ use crate::net::connection::{Connection, PeerNews};
 use crate::net::dialling::rules::DialRules;
 use crate::net::grpc_clients::{GrpcOrigin, TlsStream};
 use crate::net::linger::LingeringSockets;
+use crate::net::predecessors::Predecessors;
 use crate::net::served::core::Hosts;
 use crate::net::socket::{Readiness, Socket};
 use crate::net::spare_buffers::SpareBuffers;
@@ -110,6 +112,7 @@ pub struct ConnectionTable {
     /// Are being closed.
     closing: Vec<SessionId>,
     held: HeldConnections,
+    pub(crate) predecessors: Predecessors,
     pub(crate) spare: SpareBuffers,
     pub(crate) output: OutputBudget,
     /// Of the connections that have not logged in.
@@ -351,6 +354,8 @@ impl ConnectionTable {
     pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
         let is_counted = self.held.forget(connection.session);
+        self.predecessors
+            .left(connection.session, connection.origin());
         if connection.is_internal() {
             self.internal_count -= 1;
             return Some(connection);
@@ -395,6 +400,7 @@ impl ConnectionTable {
         self.resumed.clear();
         self.moving.clear();
         self.closing.clear();
+        self.predecessors = Predecessors::default();
         connections
     }
 

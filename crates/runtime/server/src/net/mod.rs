@@ -12,6 +12,7 @@ pub(crate) mod linger;
 pub(crate) mod listeners;
 pub(crate) mod owner;
 pub(crate) mod port_offer;
+pub(crate) mod predecessors;
 pub(crate) mod proxy;
 pub(crate) mod served;
 pub mod socket;

@@ -128,6 +128,7 @@ impl Reactor {
         }
         let (session, is_opened) = (connection.session, connection.stage.is_open());
         let bytes_max = match is_opened {
+            true if self.event_loop.connections.predecessors.holds(session) => None,
             true => self.event_loop.read_bytes_max(session),
             false => Some(usize::MAX),
         };

@@ -1,5 +1,8 @@
 //! Relayed clients while nodes fall silent, are drained, or stop.
 
+use std::io::{Read, Write};
+use std::time::Duration;
+
 use amqp::client::{consume, declare, exclusive};
 use amqp::{Method, TableRef};
 use rustix::process::Signal;
@@ -102,6 +105,29 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
     let mut client = SteppingClient::guest(nodes.at(follower, "amqp"));
     nodes.processes[follower].end();
     assert!(client.reason().contains("shutdown"));
+}
+
+#[test]
+fn a_keep_alive_does_not_expire_while_its_ping_waits_at_a_follower() {
+    /// With a keep-alive of 3 s, which expires after 4.5 s.
+    const CONNECT: &[u8] = b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x03\x00\x00";
+    const STALL: Duration = Duration::from_millis(5_500);
+    let nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|_, follower| {
+        let (mut device, mut answer) = (dial(nodes.at(follower, "mqtt")), [0; 4]);
+        device.write_all(CONNECT).unwrap();
+        device.read_exact(&mut answer).unwrap();
+        assert_eq!(answer, *b"\x20\x02\x00\x00");
+        nodes.processes[follower].signal(Signal::STOP);
+        let pinged = device.write_all(b"\xc0\x00");
+        std::thread::sleep(STALL);
+        nodes.processes[follower].signal(Signal::CONT);
+        pinged.unwrap();
+        // It gets its PINGRESP. Then it is silent itself, and is closed.
+        let mut rest = Vec::new();
+        device.read_to_end(&mut rest).unwrap();
+        assert_eq!(rest, b"\xd0\x00");
+    });
 }
 
 #[test]

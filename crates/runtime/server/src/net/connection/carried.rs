@@ -243,10 +243,19 @@ impl Connection {
         }
     }
 
-    /// Whether the worker has input, or may still find some, that would be read.
+    /// Whether the socket or its worker has input, or may still find some, that would be read.
     pub(crate) fn expects_input(&self, limits: &LimitsConfig) -> bool {
         let carried = self.way.carried();
-        carried.is_some_and(|it| it.input_bytes > 0 || !it.is_ended) && self.may_read(limits)
+        carried.map_or(self.readable, |it| it.input_bytes > 0 || !it.is_ended)
+            && self.may_read(limits)
+    }
+
+    /// Asks its worker what the socket has received. `false`: it is not carried.
+    pub(crate) fn check_input(&self, question: u64) -> bool {
+        let carried = self.way.carried();
+        carried
+            .inspect(|it| it.send(TrunkFrame::CheckInput(question)))
+            .is_some()
     }
 
     /// The output by which a front end judges how fast the client reads. What is on its way to another member says no
@@ -344,6 +353,8 @@ impl Connection {
             TrunkFrame::TlsFailed(text) => carried.tls_failure = Some(shown(&text).into()),
             TrunkFrame::HalfClose => (carried.is_ended, self.peer_closed) = (true, true),
             TrunkFrame::PeerClosed => self.peer_closed = true,
+            // The table has taken it.
+            TrunkFrame::InputChecked { .. } => {}
             // Reading must continue even if it was paused, to find the end.
             TrunkFrame::HungUp => (self.peer_closed, self.read_paused) = (true, false),
             TrunkFrame::Broken => (carried.is_broken, must_flush) = (true, true),
@@ -359,6 +370,7 @@ impl Connection {
             | TrunkFrame::Credit { .. }
             | TrunkFrame::Flush
             | TrunkFrame::Probe
+            | TrunkFrame::CheckInput(_)
             | TrunkFrame::Part(_)
             | TrunkFrame::LastPart(_)
             | TrunkFrame::Abort => return Err(UNEXPECTED),

@@ -72,6 +72,9 @@ impl ConnectionTable {
         let connection = connection.expect("the slot has a connection");
         self.remote_count += usize::from(!has_descriptor && !connection.is_remote());
         self.served_count += 1;
+        if let Some(origin) = connection.origin() {
+            self.predecessors.moved(origin, session);
+        }
         if std::mem::replace(&mut connection.session, session) != session {
             self.reattaching_slots.insert(session, slot);
         }
@@ -108,6 +111,7 @@ impl ConnectionTable {
         self.of_users.enter(&entry.user, u64::MAX);
         (connection.namespace, connection.user) = (Some(entry.namespace), Some(entry.user.clone()));
         (connection.opened_at, connection.client) = (opened_at, Some(client));
+        self.predecessors.entered(connection.origin_as(&entry.user));
         self.slots[slot.0 as usize].connection = Some(connection);
         self.reattaching_slots.insert(entry.session, slot);
         self.count += 1;

@@ -55,6 +55,10 @@ impl HeldConnections {
         self.held.remove(&session);
     }
 
+    pub fn is_abandoned(&self, session: SessionId) -> bool {
+        self.uncounted.contains(&session)
+    }
+
     /// The connection leaves the table. Returns whether it was still counted.
     pub fn forget(&mut self, session: SessionId) -> bool {
         self.end(session);

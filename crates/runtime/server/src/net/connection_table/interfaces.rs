@@ -18,6 +18,7 @@ use gateway::frontend::{
     AdvertisedAddress, CloseMode, Connections, ListenerTraits, Protocol, TlsIdentity,
 };
 use gateway::output_budget::OutputBudget;
+use gateway::predecessors::ArrivingLogin;
 use gateway::refused_change::RefusedChange;
 use gateway::served::CoreView;
 use reattach::clients::ClientOrder;
@@ -132,11 +133,22 @@ impl Connections for ConnectionTable {
             return true;
         };
         let connection = &mut self.slots[slot.0 as usize].connection;
-        let assigned = &mut connection.as_mut().expect("it was found").user;
-        if assigned.is_none() && self.of_users.enter(user, connections_max) {
-            *assigned = Some(Arc::clone(user));
+        let connection = connection.as_mut().expect("it was found");
+        if connection.user.is_none() && self.of_users.enter(user, connections_max) {
+            connection.user = Some(Arc::clone(user));
+            self.predecessors.entered(connection.origin_as(user));
         }
-        assigned.is_some()
+        connection.user.is_some()
+    }
+
+    fn awaits_predecessors(&mut self, login: &ArrivingLogin<'_>) -> bool {
+        self.begin_login_wait(login)
+    }
+
+    fn set_has_names(&mut self, session: SessionId) {
+        if self.find(session).is_some() {
+            self.predecessors.set_has_names(session);
+        }
     }
 
     fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {

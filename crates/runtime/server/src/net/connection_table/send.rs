@@ -15,7 +15,7 @@ use crate::net::connection::SocketFlush;
 const EARLY_BYTES: usize = 128 << 10;
 /// So many connections continue with a large body in one turn.
 pub(crate) const PORTIONS_MAX: usize = 4;
-/// After a write has failed, a worker has this long to pass on what the client had sent.
+/// After a write has failed, what the client had sent is still read for this long.
 const LAST_INPUT_WAIT: Duration = Duration::from_secs(2);
 
 impl ConnectionTable {
@@ -110,11 +110,17 @@ impl ConnectionTable {
         }
         let unsent = connection.unsent();
         if flushed == SocketFlush::Broken {
-            let is_carried = connection.is_carried();
+            let has_last_input = connection.is_carried()
+                || connection.user.is_some() && connection.dialled.is_none();
+            if has_last_input && !connection.is_carried() && connection.pending_close.is_none() {
+                // The poll has not told of the reset yet.
+                (connection.readable, connection.peer_closed) = (true, true);
+                self.queue_read(slot);
+            }
             self.close(session, CloseMode::Now);
             if let Some(ending) = self.at(slot).and_then(|it| it.pending_close.as_mut()) {
                 ending.peer_closed = true;
-                if is_carried {
+                if has_last_input {
                     ending.deadline = instant() + LAST_INPUT_WAIT;
                 }
             }

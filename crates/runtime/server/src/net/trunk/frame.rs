@@ -4,6 +4,8 @@
 //! frame    kind: u8 | connection: u64 | length of the payload: u32 | payload
 //! credit   bytes: u64 | may borrow: u8
 //! written  bytes: u64
+//! check    question: u64
+//! checked  question: u64 | has unread input: u8
 //! ```
 
 use std::borrow::Cow;
@@ -44,6 +46,11 @@ pub enum TrunkFrame<'a> {
     Broken,
     /// The reason, as a text.
     TlsFailed(Cow<'a, [u8]>),
+    /// It follows the data and the end that the worker has found by then.
+    InputChecked {
+        question: u64,
+        has_unread: bool,
+    },
 
     // To the worker.
     Accepted,
@@ -60,6 +67,9 @@ pub enum TrunkFrame<'a> {
     Probe,
     /// Like `Close`, but nothing more may be written.
     Abort,
+    /// A login waits for what the socket has received so far. With a number for the answer. Between nodes, it needs
+    /// machine version 6.
+    CheckInput(u64),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -98,6 +108,18 @@ impl<'a> TrunkFrame<'a> {
             TrunkFrame::Abort => (16, &[]),
             TrunkFrame::LastPart(bytes) => (17, bytes),
             TrunkFrame::Part(bytes) => (18, bytes),
+            TrunkFrame::CheckInput(question) => {
+                numbers[..8].copy_from_slice(&question.to_le_bytes());
+                (30, &numbers[..8])
+            }
+            TrunkFrame::InputChecked {
+                question,
+                has_unread,
+            } => {
+                numbers[..8].copy_from_slice(&question.to_le_bytes());
+                numbers[8] = (*has_unread).into();
+                (31, &numbers)
+            }
         };
         debug_assert!(payload.len() <= PART_BYTES);
         let mut prefix = [kind; PREFIX_BYTES];
@@ -144,6 +166,11 @@ impl<'a> TrunkFrame<'a> {
             (16, [], _) => TrunkFrame::Abort,
             (17, ..) => TrunkFrame::LastPart(payload.into()),
             (18, ..) => TrunkFrame::Part(payload.into()),
+            (30, _, Some((question, []))) => TrunkFrame::CheckInput(u64::from_le_bytes(*question)),
+            (31, _, Some((question, [flag @ (0 | 1)]))) => TrunkFrame::InputChecked {
+                question: u64::from_le_bytes(*question),
+                has_unread: *flag == 1,
+            },
             _ => return Err(DamagedTrunkFrame("its kind or its length is unknown")),
         };
         *input = rest;
@@ -168,6 +195,14 @@ impl<'a> TrunkFrame<'a> {
             TrunkFrame::Flush => TrunkFrame::Flush,
             TrunkFrame::Probe => TrunkFrame::Probe,
             TrunkFrame::Abort => TrunkFrame::Abort,
+            TrunkFrame::CheckInput(question) => TrunkFrame::CheckInput(question),
+            TrunkFrame::InputChecked {
+                question,
+                has_unread,
+            } => TrunkFrame::InputChecked {
+                question,
+                has_unread,
+            },
             TrunkFrame::LastPart(bytes) => TrunkFrame::LastPart(bytes.into_owned().into()),
             TrunkFrame::Part(bytes) => TrunkFrame::Part(bytes.into_owned().into()),
         }

@@ -15,6 +15,8 @@ use crate::net::tls::stream::{TlsRead, TlsStream};
 
 /// With each call of [`TrunkLink::read`].
 const READS_MAX: usize = 4;
+/// The clients of a silent trunk count as alive at this interval.
+const EXCUSE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct TrunkLink {
     socket: Socket,
@@ -28,6 +30,7 @@ pub(crate) struct TrunkLink {
     is_ending: bool,
     heard_at: Instant,
     is_silent: bool,
+    next_excuse: Instant,
 }
 
 /// Why a trunk ends.
@@ -60,6 +63,7 @@ impl TrunkLink {
             is_ending: false,
             heard_at: instant(),
             is_silent: false,
+            next_excuse: instant(),
         }
     }
 
@@ -71,6 +75,16 @@ impl TrunkLink {
     pub fn has_fallen_silent(&mut self, length: Duration) -> bool {
         let is_silent = instant() >= self.heard_at + length;
         !std::mem::replace(&mut self.is_silent, is_silent) && is_silent
+    }
+
+    /// True at intervals, while a silence has more than this length.
+    pub fn must_excuse_clients(&mut self, length: Duration) -> bool {
+        let now = instant();
+        let is_due = now >= self.next_excuse.max(self.heard_at + length);
+        if is_due {
+            self.next_excuse = now + EXCUSE_INTERVAL;
+        }
+        is_due
     }
 
     pub fn note_readiness(&mut self, event: Readiness) {

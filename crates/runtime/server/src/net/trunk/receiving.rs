@@ -2,6 +2,7 @@
 
 use broker::id::SessionId;
 use gateway::frontend::Connections;
+use gateway::predecessors::SocketInput;
 use links::LinkErrorKind;
 
 use super::end::TrunkEnd;
@@ -106,13 +107,26 @@ pub(crate) trait TrunkInput: TableOwner {
         if link.has_fallen_silent(timeouts.election) {
             end.send(0, TrunkFrame::KeepAlive);
         }
+        // A worker sends a sign of life four times in T.
+        let excused = link
+            .must_excuse_clients(timeouts.election / 2)
+            .then(|| end.slots());
         // A front end may panic while a stranger is displaced.
         let offerer = (!offers.is_empty()).then(|| (from.clone(), end.clone()));
         table.trunks.put(number, trunk);
+        (excused.into_iter().flatten()).for_each(|slot| self.excuse_silence(slot));
         if let Some((from, end)) = offerer {
             for (id, header) in offers {
                 self.take_news(TrunkNews::Offered(&from, &end, id, &header));
             }
+        }
+    }
+
+    /// The heartbeats of a client may be stuck in its trunk. It ends with that trunk if the silence lasts.
+    fn excuse_silence(&mut self, slot: ConnectionSlot) {
+        let open = self.table().at(slot).filter(|it| it.stage.is_open());
+        if let Some(session) = open.map(|it| it.session) {
+            (self.event_loop()).with_frontend(session, |it, cx| it.showed_life(session, cx));
         }
     }
 }
@@ -125,6 +139,18 @@ impl ConnectionTable {
         id: CarriedId,
         frame: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
+        if let TrunkFrame::InputChecked {
+            question,
+            has_unread,
+        } = frame
+        {
+            let input = if has_unread {
+                SocketInput::Unread
+            } else {
+                SocketInput::Idle
+            };
+            self.predecessors.answered(question, input);
+        }
         (end.slot_of(id)).map_or(Ok(()), |slot| self.receive(slot, frame))
     }
 

@@ -172,6 +172,8 @@ impl CarriedClient {
             TrunkFrame::KeepAlive
             | TrunkFrame::Open(_)
             | TrunkFrame::Written(_)
+            | TrunkFrame::CheckInput(_)
+            | TrunkFrame::InputChecked { .. }
             | TrunkFrame::PeerClosed
             | TrunkFrame::HungUp
             | TrunkFrame::Broken
@@ -245,10 +247,14 @@ impl CarriedClient {
         self.connection.has_output() || self.output == OutputState::Closing
     }
 
+    /// Whether the socket may have bytes that the reactor has not been sent.
+    pub fn has_unread(&self) -> bool {
+        !self.early.is_empty() || self.connection.readable
+    }
+
     /// How much may be read now.
     pub fn credit_bytes(&self, pool: &CreditPool) -> usize {
-        let has_input = !self.early.is_empty() || self.connection.readable;
-        if !has_input || self.is_input_ended || self.is_parked || self.is_detached {
+        if !self.has_unread() || self.is_input_ended || self.is_parked || self.is_detached {
             return 0;
         }
         let of_others = pool.borrowed_bytes - borrowed(self.unconsumed_bytes);

@@ -63,6 +63,8 @@ pub(crate) struct Worker {
     is_rationing: bool,
     ready: VecDeque<CarriedId>,
     stalled: Vec<CarriedId>,
+    /// The questions about the input of clients. They are answered after the next poll.
+    checks: Vec<(CarriedId, u64)>,
     /// So many of the ready ones were stalled. They may stall again, and must not use up the visits of the others.
     woken: usize,
     passed_at: Instant,
@@ -182,6 +184,7 @@ impl Worker {
             is_rationing: false,
             ready: VecDeque::new(),
             stalled: Vec::new(),
+            checks: Vec::new(),
             woken: 0,
             passed_at: instant(),
             deadlines: BTreeSet::new(),
@@ -208,7 +211,8 @@ impl Worker {
         let host = self.host.as_ref();
         let has_parts =
             host.is_some_and(|it| it.has_parts()) && trunk.is_some_and(|it| it.link.is_writable());
-        if self.has_events || has_input || has_parts || !self.ready.is_empty() {
+        let has_checks = !self.checks.is_empty();
+        if self.has_events || has_input || has_parts || has_checks || !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
         let first = self.deadlines.first().map(|(at, _)| *at);
@@ -256,6 +260,7 @@ impl Worker {
         self.await_events(timeout);
         self.lease = Lease(self.shared.lease_end.load(Ordering::Acquire));
         self.begin_host_pass();
+        self.answer_checks();
         self.follow_memory();
         self.take_orders();
         self.read_trunk();
@@ -274,6 +279,26 @@ impl Worker {
             trunk.write(now);
             if was_full && trunk.batch.has_room() {
                 self.wake_stalled();
+            }
+        }
+    }
+
+    /// The poll has told of all that the sockets had received when the questions were asked, unless it has more events.
+    fn answer_checks(&mut self) {
+        if self.has_events {
+            return;
+        }
+        for (id, question) in self.checks.drain(..) {
+            // The reactor learns of a client that is closed by now without an answer.
+            if let Some(WorkerClient { client, way, .. }) =
+                self.clients.get_mut(&id).map(Box::as_mut)
+            {
+                let has_unread = client.has_unread();
+                let mut sink = way.sink(id, &mut self.reports, &mut self.trunk);
+                sink.send(TrunkFrame::InputChecked {
+                    question,
+                    has_unread,
+                });
             }
         }
     }

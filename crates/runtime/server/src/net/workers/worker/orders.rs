@@ -185,7 +185,9 @@ impl Worker {
         id: CarriedId,
         frame: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
-        if let Some(known) = self.clients.get_mut(&id) {
+        if let TrunkFrame::CheckInput(question) = frame {
+            self.checks.push((id, question));
+        } else if let Some(known) = self.clients.get_mut(&id) {
             known.client.receive(frame, &mut self.pool)?;
             if !std::mem::replace(&mut known.is_queued, true) {
                 self.ready.push_back(id);
