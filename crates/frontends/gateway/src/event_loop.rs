@@ -62,6 +62,7 @@ use crate::input_shares::InputShares;
 use crate::input_turns::WaitingInput;
 use crate::internal_event::{InternalEvent, RecordReaders};
 use crate::output_budget::OutputBudget;
+use crate::predecessors::has_names;
 pub use parts::{AccessControl, ConnectionBuffers, Engine};
 use turns::Turns;
 
@@ -639,6 +640,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             queue_sizes: &|queue| self.engine.queue_sizes(queue),
             has_room_for_job: &|user| self.engine.has_room_for_job(user),
             log_end: &|| self.engine.log_end(),
+            has_names: &|session| {
+                self.engine
+                    .own_node()
+                    .is_some_and(|it| has_names(it, session))
+            },
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
             decisions: &self.decisions,

@@ -90,7 +90,7 @@ impl Context<'_> {
                 (holder, Some(&|_| true))
             }
             LoginNeeds::ClientId(holder) => (holder, None),
-            LoginNeeds::Names(holder) => (holder, None),
+            LoginNeeds::Names(holder) => (holder, Some(self.has_names)),
         };
         self.connections.awaits_predecessors(&ArrivingLogin {
             session,

@@ -41,6 +41,8 @@ pub struct Context<'a> {
     pub has_room_for_job: &'a dyn Fn(&str) -> bool,
     /// The last applied entry of the log.
     pub log_end: &'a dyn Fn() -> Index,
+    /// See [`has_names`](crate::predecessors::has_names).
+    pub(crate) has_names: &'a dyn Fn(SessionId) -> bool,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
     pub decisions: &'a Decisions,
