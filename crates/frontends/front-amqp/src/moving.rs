@@ -3,7 +3,7 @@
 //!
 //! These stay with the first instance:
 //! - STOMP clients, which share their state with the other clients of JMS;
-//! - users of an outside backend, whose rights and tokens are checked again later;
+//! - a user of an outside backend whose [login](Context::export_login) cannot move;
 //! - a user with a limit of channels, unless the worker shares the counts of the first instance.
 
 use std::collections::BTreeSet;
@@ -12,9 +12,10 @@ use amqp::tune::Tuning;
 use amqp::{FrameMax, ReplyCode, SaslMechanism, TableRef};
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{NamespaceId, SessionId};
+use broker::topology::is_outside_user;
 use broker::user_shares::ClaimedShares;
 use declarations::rabbitmq::error::AmqpError;
-use gateway::access::{User, UserKind};
+use gateway::access::User;
 use gateway::frontend::{Context, Frontend, Peer};
 use gateway::served::{FrontendSeed, WorkerReach};
 use gateway::shell::Service;
@@ -38,6 +39,8 @@ struct Handshake<'a> {
     properties: TableRef<'a>,
     user: &'a str,
     vhost: &'a str,
+    /// Only of a user with an outside backend. Below machine version 6, no node sends or reads it.
+    login: Option<&'a [u8]>,
 }
 
 impl<'a> Handshake<'a> {
@@ -50,6 +53,7 @@ impl<'a> Handshake<'a> {
         out.put_bytes(self.properties.as_bytes());
         out.put_str(self.user);
         out.put_str(self.vhost);
+        out.extend(self.login.unwrap_or_default());
         out
     }
 
@@ -69,7 +73,28 @@ impl<'a> Handshake<'a> {
             properties: TableRef::parse(reader.bytes()?).map_err(|_| DAMAGED)?,
             user: reader.str()?,
             vhost: reader.str()?,
+            login: Some(reader.rest()).filter(|it| !it.is_empty()),
         })
+    }
+
+    /// The error is the reason for the client.
+    fn user(&self, session: SessionId, cx: &mut Context<'_>) -> Result<User, String> {
+        let (id, topology) = (self.user, cx.topology);
+        let stored = || match topology.user(id) {
+            Some(stored) if stored.is_disabled => Err(format!("user '{id}' is disabled")),
+            Some(stored) => Ok(stored),
+            None => Err(format!("user '{id}' is deleted")),
+        };
+        let Some(login) = self.login else {
+            return stored().map(|it| User::stored(it));
+        };
+        // Its rights may come from outside, and then the virtual host would admit it.
+        if !is_outside_user(id) {
+            stored()?;
+        }
+        let namespace = topology.namespace(self.vhost);
+        let namespace = namespace.ok_or_else(|| format!("vhost {} is deleted", self.vhost))?;
+        cx.import_login(session, id, namespace, login)
     }
 }
 
@@ -82,20 +107,26 @@ impl AmqpFrontend {
     ) -> Option<Vec<u8>> {
         let connection = &self.shell.get(session)?.connection;
         let client = &connection.client;
-        let user = client.user().filter(|it| it.kind == UserKind::Stored)?;
+        let user = client.user().filter(|it| it.is_proven())?;
+        let stored = cx.topology.user(user.id());
         if connection.phase() != AmqpConnectionPhase::Running
-            || user.backend().is_some()
+            || client.is_renewing
             || connection.is_ended()
-            || to == WorkerReach::AnyLead && cx.topology.user(user.id())?.channels_max.is_some()
+            || to == WorkerReach::AnyLead && stored.is_some_and(|it| it.channels_max.is_some())
         {
             return None;
         }
+        let login = match user.backend() {
+            Some(_) => Some(cx.export_login(session, user)?),
+            None => None,
+        };
         let handshake = Handshake {
             tuning: connection.tuning,
             mechanism: (MECHANISMS.iter()).position(|it| it.name() == client.mechanism())?,
             properties: TableRef::parse(client.properties()).ok()?,
             user: user.id(),
             vhost: &connection.vhost,
+            login: login.as_deref(),
         };
         let state = handshake.encode();
         self.shell.remove(session).map(|_| state)
@@ -152,10 +183,9 @@ impl AmqpConnection {
         self.notify(CodecNotice::Tuned(self.tuning));
         self.notify(CodecNotice::Opened);
         self.client.set_properties(handshake.properties);
-        let user = scope.cx.topology.user(handshake.user);
-        let user = user.ok_or_else(|| forced(format!("user '{}' is deleted", handshake.user)))?;
+        let user = handshake.user(self.session, scope.cx).map_err(forced)?;
         let mechanism = MECHANISMS[handshake.mechanism];
-        (self.client).set_user(User::stored(user), self.session, mechanism);
+        (self.client).set_user(user, self.session, mechanism);
         self.enter_vhost_again(handshake.vhost, scope)?;
         self.enter(AmqpConnectionPhase::Running);
         self.start_heartbeats(scope);

@@ -112,6 +112,11 @@ impl<C: ConnectionBuffers, A: AccessControl> EventLoop<TrunkEngine, C, A> {
         self.finish();
     }
 
+    /// Whether the input of a connection waits for a later turn, whether or not that is due.
+    pub fn has_deferred_input(&self) -> bool {
+        self.turns.input.waiting().len() > 0
+    }
+
     /// Like [`EventLoop::submit`], but the commands go on collecting in the same batch.
     pub fn collect(&mut self) {
         self.offer_resumed();

@@ -20,7 +20,7 @@ use gateway::internal_event::RecordReaders;
 use logins::LoginService;
 use store::{Disk, FileDisk, LockedDisk, StoreWaker};
 
-use crate::auth::access::{AccessRules, LoginWorkers, OutsideBackends};
+use crate::auth::access::{AccessRules, OutsideBackends};
 use crate::auth::password_checker::PasswordChecker;
 use crate::auth::pending_logins::{PendingLogins, password_threads};
 use crate::auth::remote_logins::RemoteLogins;
@@ -284,8 +284,8 @@ impl Server {
             service: Arc::clone(&logins),
             handle: control.clone(),
             anonymous_login_user: config.amqp.anonymous_login_user.clone(),
-            workers: LoginWorkers::default(),
         });
+        connections.workers.set_backends(access.outside.clone());
         access.password_rule = PasswordRule::of(&config.access);
         access.uninvited_protocols = config.uninvited_protocols();
         access.invites_foreign_pages = config.listeners.anonymous_pages;

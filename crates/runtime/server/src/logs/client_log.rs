@@ -128,10 +128,15 @@ fn nonzero(suppressed: u64) -> Option<u64> {
 
 impl KnownClient {
     /// One that has logged in at an earlier lead.
-    pub fn reattached(user: &str, name: &str, connected_at: Instant) -> KnownClient {
+    pub fn reattached(
+        user: &str,
+        backend: Option<&str>,
+        name: &str,
+        connected_at: Instant,
+    ) -> KnownClient {
         KnownClient {
             user: truncated(user).into(),
-            backend: None,
+            backend: backend.map(Box::from),
             name: truncated(name).into(),
             connected_at,
             end_reason: None,

@@ -68,6 +68,11 @@ pub(crate) trait TableOwner: Sized {
     /// Whether the process of another member has ended, or has not answered for T.
     fn is_absent(&self, member: u64) -> bool;
 
+    /// Whether the hosts of a member, or else of this node, can serve the users of this node's outside backends.
+    fn shares_backends(&mut self, _member: Option<u64>) -> bool {
+        false
+    }
+
     /// Executes the commands of the own front ends. Returns the number of stored messages.
     fn submit(&mut self) -> Result<usize, EngineError>;
 

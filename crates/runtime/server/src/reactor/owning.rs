@@ -52,6 +52,11 @@ impl TableOwner for Reactor {
         self.cluster.as_ref().is_none_or(|it| it.is_absent(member))
     }
 
+    fn shares_backends(&mut self, member: Option<u64>) -> bool {
+        let own = self.cluster.as_mut().zip(self.event_loop.engine.replica());
+        own.is_none_or(|(cluster, replica)| cluster.backends.are_shared_by(member, replica))
+    }
+
     fn submit(&mut self) -> Result<usize, EngineError> {
         self.pass_on_connections();
         let messages = self.event_loop.submit()?;

@@ -41,8 +41,7 @@ use authenticator::Authenticator;
 use outside::LoginOrigin;
 
 pub use outside::{DeviceNames, OutsideBackends};
-pub use worker_logins::LoginWorkers;
-pub(crate) use worker_logins::{EndRevokedLogins, WorkerLogins};
+pub(crate) use worker_logins::{EndRevokedLogins, LoginNews, WorkerLogins};
 
 pub const DISABLED: &str = "the user is disabled";
 

@@ -16,7 +16,7 @@ use super::authenticator::{
     ACTIVEMQ_ONLY, Authenticator, HTTP_ONLY, NO_STORED_USERS, is_of_activemq,
 };
 use super::chained::{self, StoredPassword};
-use super::worker_logins::{LoginWorkers, WorkerLoginNews, WorkerReply};
+use super::worker_logins::{LoginNews, WorkerReply};
 use super::{LoginRefusal, finish_login};
 use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, note_lockout};
 use crate::auth::password_checker::PasswordAttempt;
@@ -29,7 +29,6 @@ pub struct OutsideBackends {
     pub handle: ControlHandle,
     /// The user of the mechanism `ANONYMOUS`. Nothing proves its name, so no backend is asked about it.
     pub anonymous_login_user: String,
-    pub workers: LoginWorkers,
 }
 
 /// The connection that waits for a chain.
@@ -136,7 +135,7 @@ impl Authenticator<'_> {
         let passwords = &self.rules.passwords;
         let attempt = PasswordAttempt::new(self.topology, name, password);
         let is_right = chained::check_fast(&chain, passwords, attempt) == Some(true);
-        let worker = Some(worker.clone());
+        let worker = Some(Arc::clone(worker));
         let origin = LoginOrigin { session, worker };
         let credentials = Credentials::Password { name, password };
         self.run_chain(&chain, origin, peer, credentials, is_right, None)
@@ -258,7 +257,7 @@ impl LoopQuery for FinishedChain {
         let authenticator = event_loop.access.authenticator(session, topology, now);
         let result = authenticator.after(self.guess).finish_chain(self);
         match worker {
-            Some(worker) => worker.send(WorkerLoginNews::Renewed(session, result)),
+            Some(worker) => worker(LoginNews::Renewed(session, result)),
             None => finish_login(event_loop, session, result),
         }
     }

@@ -10,8 +10,7 @@
 //!
 //! Caveat: a new secret gets no slow hash. So it proves a stored user only if the node has a proof of that password.
 
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::topology::Topology;
@@ -21,75 +20,56 @@ use gateway::access::{
 };
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::Peer;
-use logins::Secret;
+use logins::{Chain, Secret};
 
 use super::OutsideBackends;
 use crate::mailbox::{LoopQuery, LoopView};
 
 /// The [`AccessControl`] of a worker's event loop.
-pub(crate) struct WorkerLogins {
-    backends: OutsideBackends,
-    own: Arc<WorkerAddress>,
-    /// Each connection has a limit of open questions, and at most one token is checked for it.
-    answers: Receiver<WorkerLoginNews>,
-}
-
-/// The workers of a node. Clones share them.
-#[derive(Clone, Default)]
-pub struct LoginWorkers(Arc<Mutex<Vec<WorkerReply>>>);
-
-/// The way back to a worker. It does nothing after the end of that event loop.
 #[derive(Clone)]
-pub(super) struct WorkerReply(Weak<WorkerAddress>);
-
-struct WorkerAddress {
-    answers: Sender<WorkerLoginNews>,
-    wake: Box<dyn Fn() + Send + Sync>,
+pub(crate) struct WorkerLogins {
+    /// `None` in a simulation.
+    backends: Option<OutsideBackends>,
+    reply: WorkerReply,
 }
 
-pub(super) enum WorkerLoginNews {
+/// The way back to a worker, from any thread.
+pub(super) type WorkerReply = Arc<dyn Fn(LoginNews) + Send + Sync>;
+
+/// Each connection has a limit of open questions, and at most one new secret is checked for it.
+pub(crate) enum LoginNews {
     Decided(SessionId, RightsQuestion, RightsDecision),
     Renewed(SessionId, Result<User, Denied>),
     Revoked,
 }
 
 impl WorkerLogins {
-    /// After a call of `wake`, the worker must call [`WorkerLogins::deliver`].
-    pub fn new(backends: OutsideBackends, wake: impl Fn() + Send + Sync + 'static) -> WorkerLogins {
-        let (sender, answers) = mpsc::channel();
-        let own = Arc::new(WorkerAddress {
-            answers: sender,
-            wake: Box::new(wake),
-        });
-        backends.workers.add(WorkerReply(Arc::downgrade(&own)));
-        WorkerLogins {
-            backends,
-            own,
-            answers,
-        }
+    /// The worker must [deliver](LoginNews::deliver) what `post` gets.
+    pub fn new(
+        backends: Option<OutsideBackends>,
+        post: impl Fn(LoginNews) + Send + Sync + 'static,
+    ) -> WorkerLogins {
+        let reply = Arc::new(post);
+        WorkerLogins { backends, reply }
     }
 
-    /// Passes the answers that have arrived to the front end.
-    pub fn deliver<E: Engine, C: ConnectionBuffers>(
-        event_loop: &mut EventLoop<E, C, WorkerLogins>,
-    ) {
-        while let Ok(news) = event_loop.access.answers.try_recv() {
-            match news {
-                WorkerLoginNews::Decided(session, question, decision) => {
-                    event_loop.rights_decided(session, &question, decision);
-                }
-                WorkerLoginNews::Renewed(session, result) => {
-                    event_loop.with_frontend(session, |frontend, cx| {
-                        frontend.login_finished(session, result, cx);
-                    });
-                }
-                WorkerLoginNews::Revoked => log_revoked(event_loop.end_revoked_logins()),
+    fn chain(&self) -> Option<Chain> {
+        self.backends.as_ref()?.service.chain()
+    }
+}
+
+impl LoginNews {
+    /// Its connection may be closed.
+    pub fn deliver<E: Engine, C: ConnectionBuffers>(self, to: &mut EventLoop<E, C, WorkerLogins>) {
+        match self {
+            LoginNews::Decided(session, question, decision) => {
+                to.rights_decided(session, &question, decision);
             }
+            LoginNews::Renewed(session, result) => {
+                to.with_frontend(session, |it, cx| it.login_finished(session, result, cx));
+            }
+            LoginNews::Revoked => log_revoked(to.end_revoked_logins()),
         }
-    }
-
-    fn reply(&self) -> WorkerReply {
-        WorkerReply(Arc::downgrade(&self.own))
     }
 }
 
@@ -106,16 +86,18 @@ impl Access for &WorkerLogins {
 
     /// Only the new secret of an open connection gets here.
     fn log_in(&self, session: SessionId, peer: &Peer, credentials: Credentials<'_>) -> Login {
-        let Credentials::Password { name, password } = credentials else {
+        let (Some(backends), Credentials::Password { name, password }) =
+            (&self.backends, credentials)
+        else {
             return Login::Finished(self.authenticate(peer, credentials));
         };
         // Fails only if the reactor has ended, and then the worker ends, too.
-        let _ = self.backends.handle.tell(NewSecret {
+        let _ = backends.handle.tell(NewSecret {
             session,
             peer: *peer,
             name: name.into(),
             secret: Secret::new(password),
-            worker: self.reply(),
+            worker: Arc::clone(&self.reply),
         });
         Login::Pending
     }
@@ -134,41 +116,18 @@ impl Access for &WorkerLogins {
         asker: &Arc<dyn RightsAsker>,
         question: RightsQuestion,
     ) -> Option<RightsDecision> {
-        let (worker, asked) = (self.reply(), question.clone());
-        let reply = move |it| worker.send(WorkerLoginNews::Decided(session, question, it));
+        let (worker, asked) = (Arc::clone(&self.reply), question.clone());
+        let reply = move |it| worker(LoginNews::Decided(session, question, it));
         asker.ask(asked, Box::new(reply));
         None
     }
 
     fn lease(&self, settings: u64) -> Option<LoginLease> {
-        self.backends.service.chain()?.lease_with(settings)
+        self.chain()?.lease_with(settings)
     }
 
     fn import_asker(&self, lease: &LoginLease, state: &[u8]) -> Option<Arc<dyn RightsAsker>> {
-        self.backends.service.chain()?.import_asker(lease, state)
-    }
-}
-
-impl LoginWorkers {
-    fn add(&self, worker: WorkerReply) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|it| it.0.strong_count() > 0);
-        all.push(worker);
-    }
-
-    fn end_revoked_logins(&self) {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.iter().for_each(|it| it.send(WorkerLoginNews::Revoked));
-    }
-}
-
-impl WorkerReply {
-    pub fn send(&self, news: WorkerLoginNews) {
-        if let Some(worker) = self.0.upgrade()
-            && worker.answers.send(news).is_ok()
-        {
-            (worker.wake)();
-        }
+        self.chain()?.import_asker(lease, state)
     }
 }
 
@@ -192,7 +151,7 @@ impl LoopQuery for NewSecret {
         let credentials = (&*self.name, self.secret.reveal());
         let login = authenticator.renew_at_worker(session, &self.worker, &self.peer, credentials);
         if let Login::Finished(result) = login {
-            self.worker.send(WorkerLoginNews::Renewed(session, result));
+            (self.worker)(LoginNews::Renewed(session, result));
         }
     }
 }
@@ -206,9 +165,7 @@ impl LoopQuery for EndRevokedLogins {
 
     fn answer(self, view: &mut LoopView<'_>) {
         log_revoked(view.event_loop.end_revoked_logins());
-        if let Some(outside) = &view.event_loop.access.outside {
-            outside.workers.end_revoked_logins();
-        }
+        view.event_loop.connections.workers.end_revoked_logins();
     }
 }
 

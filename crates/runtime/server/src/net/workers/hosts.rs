@@ -11,6 +11,7 @@ use gateway::served::WorkerReach;
 use reattach::topology::NodeTopology;
 
 use super::{WorkerOrder, Workers};
+use crate::auth::access::{LoginNews, OutsideBackends, WorkerLogins};
 use crate::net::connection::Connection;
 use crate::net::served::host::{
     ArrivingSocket, HostOrder, HostStart, LinkStart, NodeChanges, NodeState,
@@ -21,6 +22,7 @@ use crate::nodes::relay::RelayAccount;
 
 #[derive(Default)]
 pub(super) struct SharedNode {
+    backends: Option<OutsideBackends>,
     /// What the hosts know. `None` while there is none.
     told: Option<NodeState>,
     alarms: Alarms,
@@ -79,8 +81,28 @@ impl Workers {
         };
         self.own.counts_entries |= reach == WorkerReach::AnyLead;
         self.workers[worker].host = Some(reach);
-        let begin = HostOrder::Begin(Box::new((start, state)));
+        let begin = HostOrder::Begin(Box::new((start, state, self.logins_for(worker))));
         self.order(worker, WorkerOrder::Host(begin));
+    }
+
+    /// For the hosts that begin later.
+    pub fn set_backends(&mut self, backends: Option<OutsideBackends>) {
+        self.own.backends = backends;
+    }
+
+    /// The answers of the backends pass by the reactor.
+    fn logins_for(&self, worker: usize) -> WorkerLogins {
+        let inbox = Arc::downgrade(&self.workers[worker].orders);
+        WorkerLogins::new(self.own.backends.clone(), move |news| {
+            let order = WorkerOrder::Host(HostOrder::Login(Box::new(news)));
+            if let Some(inbox) = inbox.upgrade() {
+                inbox.post_and_wake(&mut vec![order]);
+            }
+        })
+    }
+
+    pub fn end_revoked_logins(&self) {
+        self.order_hosts(|| HostOrder::Login(Box::new(LoginNews::Revoked)));
     }
 
     /// The worker has panicked. Its next host begins with its first attempt again.

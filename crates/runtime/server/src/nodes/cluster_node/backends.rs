@@ -3,6 +3,7 @@
 //! Such a user moves only to a member with the leader's `[logins]`. A reload that changes a backend ends the connections
 //! of its users at that node. A reload of the leader ends them at all nodes, because it has admitted them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::node::MACHINE_VERSION_SIXTH;
@@ -17,6 +18,8 @@ pub(crate) struct MemberBackends {
     handle: ControlHandle,
     /// The last summary of the leader of this term, if that is another member.
     of_leader: Option<(u64, ChainSummary)>,
+    /// The members whose other settings are in the log.
+    differing: BTreeSet<MemberNumber>,
 }
 
 impl MemberBackends {
@@ -25,6 +28,7 @@ impl MemberBackends {
             service,
             handle,
             of_leader: None,
+            differing: BTreeSet::new(),
         }
     }
 
@@ -34,11 +38,30 @@ impl MemberBackends {
         (summary != ChainSummary::default()).then(|| summary.encode())
     }
 
-    /// Whether the workers of a member can serve a user that a backend of this node has admitted.
-    pub fn are_shared_by(&self, member: MemberNumber, replica: &Replica) -> bool {
-        let has_same = |it: ChainSummary| it.has_settings_of(&self.service.summary());
-        replica.machine_version() >= MACHINE_VERSION_SIXTH
-            && (member == replica.number() || reported(member, replica).is_some_and(has_same))
+    /// Whether the workers of a member, or else of this one, can serve a user that a backend of this node has admitted.
+    pub fn are_shared_by(&mut self, member: Option<u64>, replica: &Replica) -> bool {
+        if replica.machine_version() < MACHINE_VERSION_SIXTH {
+            return false;
+        }
+        let Some(member) = member.map(MemberNumber) else {
+            return true;
+        };
+        let Some(summary) = reported(member, replica) else {
+            return false;
+        };
+        let is_same = summary.has_settings_of(&self.service.summary());
+        if is_same {
+            self.differing.remove(&member);
+        } else if self.differing.insert(member)
+            && let Some(peer) = replica.peers().iter().find(|it| it.number == member)
+        {
+            tracing::warn!(
+                "new AMQP connections of external users at {} end with this lead, because that node has other \
+                 settings in [logins]",
+                peer.name
+            );
+        }
+        is_same
     }
 
     /// Revokes the logins that the leader has revoked since the last call.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! client   1 | protocol: u8 | remote: address | local: address | has TLS: u8 | tls | told | fields of later versions
+//! entry    a client without later fields | backend: bytes, only if an outside one has admitted the client
 //! close    2 | reason: bytes | fields of later versions
 //! trunk    3 | fields of later versions
 //! protocol bits 0-3: the protocol; 4-5: the opening of the transport; 6: RabbitMQ's dialect of STOMP
@@ -101,7 +102,25 @@ impl RelayHeader {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<RelayHeader, DamagedRelayHeader> {
-        let mut input = RelayHeaderReader(bytes);
+        RelayHeader::read(&mut RelayHeaderReader(bytes))
+    }
+
+    /// The origin in the entry of a served client. It also decodes as this header.
+    pub fn encode_for_entry(&self, backend: Option<&str>) -> Vec<u8> {
+        let mut out = self.encode();
+        if let Some(backend) = backend {
+            write_bytes(backend.as_bytes(), &mut out);
+        }
+        out
+    }
+
+    pub fn backend_in_entry(origin: &[u8]) -> Option<&str> {
+        let mut input = RelayHeaderReader(origin);
+        RelayHeader::read(&mut input).ok()?;
+        input.text().ok()
+    }
+
+    fn read(input: &mut RelayHeaderReader<'_>) -> Result<RelayHeader, DamagedRelayHeader> {
         match input.take()? {
             [1] => {
                 let (protocol, transport) = input.protocol()?;

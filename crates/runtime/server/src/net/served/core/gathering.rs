@@ -16,6 +16,7 @@ use store::LogIndex;
 use super::{HostHome, HostReadiness, HostReports, Moving};
 use crate::logs::client_log::KnownClient;
 use crate::net::owner::TableOwner;
+use crate::nodes::relay::header::RelayHeader;
 
 /// It gives the commands about workers.
 const OWN_SESSION: SessionId = SessionId::new(0, ReactorId::SINGLE, SessionId::NUMBER_MAX);
@@ -153,7 +154,13 @@ pub(crate) trait Gathering: TableOwner {
         let (now, parts) = (instant(), self.parts());
         let opened_at = now.checked_sub(Duration::from_millis(entry.age_ms));
         let (user, opened_at) = (name_of_user(&entry.user), opened_at.unwrap_or(now));
-        let client = Box::new(KnownClient::reattached(user, &entry.name, opened_at));
+        let backend = RelayHeader::backend_in_entry(&entry.origin);
+        let client = Box::new(KnownClient::reattached(
+            user,
+            backend,
+            &entry.name,
+            opened_at,
+        ));
         let connections = &mut parts.event_loop.connections;
         let member = match (connections.hosts.home(host), parts.relays) {
             (Some(HostHome::Member(from)), Some(relays)) => Some(relays.member(from)),

@@ -121,7 +121,15 @@ pub(crate) trait Moving: TableOwner {
         let session = connections.hosts.next_session(host, old)?;
         let (slot, reach) = (connections.find(old)?, connections.hosts.reach(host));
         let home = connections.hosts.home(host)?.clone();
-        let connection = connections.at(slot)?;
+        let has_backend = connections.at(slot)?.client.as_ref()?.backend().is_some();
+        let member = match &home {
+            HostHome::Own(_) => None,
+            HostHome::Member(from) => Some(from.number),
+        };
+        if has_backend && !self.shares_backends(member) {
+            return None;
+        }
+        let connection = self.table().at(slot)?;
         let origin = RelayHeader::Client {
             peer: connection.peer,
             transport: connection.transport,
@@ -130,7 +138,9 @@ pub(crate) trait Moving: TableOwner {
         };
         let entry = ClientEntry {
             session,
-            origin: origin.encode().into(),
+            origin: origin
+                .encode_for_entry(connection.client.as_ref()?.backend())
+                .into(),
             user: connection.user.clone()?,
             name: connection.client.as_ref()?.name().into(),
             namespace: connection.namespace?,

@@ -30,6 +30,7 @@ use reattach::topology::NodeTopology;
 use reattach::{LinkNotice, TrunkId};
 
 use super::queue::{BatchSlot, HostQueue};
+use crate::auth::access::{LoginNews, WorkerLogins};
 use crate::net::connection::Connection;
 use crate::net::linger::LingeringSockets;
 use crate::net::trunk::frame::CarriedId;
@@ -42,12 +43,13 @@ pub(crate) use reattaching::ReattachingStart;
 
 pub(crate) enum HostOrder {
     /// Precedes all others.
-    Begin(Box<(HostStart, NodeState)>),
+    Begin(Box<(HostStart, NodeState, WorkerLogins)>),
     Node(Box<NodeState>, Arc<NodeChanges>),
     /// A client of this node's lead. The order to serve it follows.
     Socket(CarriedId, Box<ArrivingSocket>),
     /// With the reason, and whether the server stops.
     CloseAll(Box<str>, bool),
+    Login(Box<LoginNews>),
     /// For tests: a call of its front end.
     Call(fn()),
     // The others come only through a queue.
@@ -114,6 +116,7 @@ pub(crate) struct Host {
     clock: Clock,
     entropy: fn() -> Box<dyn FnMut() -> u64>,
     limits: LimitsConfig,
+    logins: WorkerLogins,
     node: NodeState,
     /// The event loop does not have these yet.
     news: Option<Vec<Arc<TopologyFact>>>,
@@ -138,7 +141,12 @@ pub(crate) struct Host {
 
 impl Host {
     /// `last_consumer` is that of the earlier hosts with a queue on this worker.
-    pub fn new(start: HostStart, node: NodeState, last_consumer: ConsumerId) -> Host {
+    pub fn new(
+        start: HostStart,
+        node: NodeState,
+        logins: WorkerLogins,
+        last_consumer: ConsumerId,
+    ) -> Host {
         let HostStart {
             clock,
             entropy,
@@ -151,6 +159,7 @@ impl Host {
                     seed,
                     (clock.copy(), entropy()),
                     limits.clone(),
+                    logins.clone(),
                     last_consumer,
                 );
                 (
@@ -168,6 +177,7 @@ impl Host {
             clock,
             entropy,
             limits,
+            logins,
             node,
             news: None,
             lead: KnownLead::default(),
@@ -220,6 +230,12 @@ impl Host {
             (HostOrder::CloseAll(reason, is_stopping), _) => {
                 self.is_stopping |= is_stopping;
                 self.close_all(&reason);
+            }
+            (HostOrder::Login(news), _) => {
+                self.share_news();
+                if let Some(hosted) = &mut self.hosted {
+                    news.deliver(&mut hosted.event_loop);
+                }
             }
             (HostOrder::Call(call), _) => {
                 if let Some(hosted) = &mut self.hosted {

@@ -4,17 +4,16 @@ use std::time::{Duration, Instant};
 
 use broker::command_batch::CommandBatch;
 use broker::id::{ConsumerId, Millis, SessionId};
-use broker::topology::Topology;
 use config::LimitsConfig;
 use engine::clock::Clock;
-use gateway::access::{Access, Credentials, Denied, User};
 use gateway::client_memory::SWEEP_MS;
-use gateway::event_loop::{AccessControl, EventLoop};
-use gateway::frontend::{Connections, Peer};
+use gateway::event_loop::EventLoop;
+use gateway::frontend::Connections;
 use gateway::served::{LoopSeed, ServedEvents, TrunkEngine};
 
 use super::clients::{HostedClients, SocketEnd};
 use super::transit::LinkTransit;
+use crate::auth::access::WorkerLogins;
 use crate::net::connection::SocketRead;
 use crate::net::workers::Lease;
 use crate::reactor::pauses::PauseDetector;
@@ -23,7 +22,7 @@ use crate::reactor::pauses::PauseDetector;
 pub(super) const RETRY: Duration = Duration::from_millis(2);
 
 pub(crate) struct HostedLoop {
-    pub event_loop: EventLoop<TrunkEngine, HostedClients, NoLogins>,
+    pub event_loop: EventLoop<TrunkEngine, HostedClients, WorkerLogins>,
     /// The link has no room for more commands.
     pub is_held_back: bool,
     /// Only a reattaching host uses it.
@@ -36,38 +35,16 @@ pub(crate) struct HostedLoop {
     next_line_check: Millis,
 }
 
-/// A worker's clients have logged in, and have the rights that are in the topology.
-pub(crate) struct NoLogins;
-
-impl AccessControl for NoLogins {
-    fn access<'a>(&'a self, _topology: &'a Topology, _now: Millis) -> impl Access + 'a {
-        NoLogins
-    }
-}
-
-impl Access for NoLogins {
-    fn authenticate(&self, _peer: &Peer, _credentials: Credentials<'_>) -> Result<User, Denied> {
-        Err(Denied::default())
-    }
-
-    fn anonymous(&self, _peer: &Peer) -> Option<User> {
-        None
-    }
-
-    fn has_signing_users(&self) -> bool {
-        false
-    }
-}
-
 impl HostedLoop {
     pub fn new(
         seed: LoopSeed,
         (clock, entropy): (Clock, Box<dyn FnMut() -> u64>),
         limits: LimitsConfig,
+        logins: WorkerLogins,
         last_consumer: ConsumerId,
     ) -> HostedLoop {
         let clients = HostedClients::new(limits);
-        let mut event_loop = EventLoop::of_worker(seed, clients, NoLogins, entropy);
+        let mut event_loop = EventLoop::of_worker(seed, clients, logins, entropy);
         event_loop.last_consumer = last_consumer;
         HostedLoop {
             transit: LinkTransit::new(event_loop.transit_charge()),
@@ -111,7 +88,7 @@ impl HostedLoop {
         let deadline = event_loop.deadline();
         let left = deadline.map(|at| Duration::from_millis(at.since(event_loop.now)));
         let left = left.map(|it| if may_read { it } else { it.max(RETRY) });
-        let retry = (clients.has_output() || event_loop.awaits_decisions()).then_some(RETRY);
+        let retry = (clients.has_output() || event_loop.has_deferred_input()).then_some(RETRY);
         let closing = (clients.deadline()).map(|at| at.saturating_duration_since(now));
         [left, retry, closing].into_iter().flatten().min()
     }

@@ -409,6 +409,7 @@ impl Host {
             seed,
             (clock, (self.entropy)()),
             limits,
+            self.logins.clone(),
             ConsumerId::start_of(id),
         );
         hosted.event_loop.connections.unasked = Some(Vec::new());

@@ -20,8 +20,9 @@ impl Worker {
 
     pub(super) fn execute_for_host(&mut self, order: HostOrder) {
         match (order, &mut self.host) {
-            (HostOrder::Begin(both), host) => {
-                *host = Some(Box::new(Host::new(both.0, both.1, self.last_consumer)));
+            (HostOrder::Begin(all), host) => {
+                let (start, node, logins) = *all;
+                *host = Some(Box::new(Host::new(start, node, logins, self.last_consumer)));
                 self.begin_host_pass();
             }
             (HostOrder::End, _) => self.end_host(),
