@@ -29,9 +29,9 @@ pub fn with_services() -> [Case; 2] {
     })
 }
 
-/// With a real directory: Troika's own settings, and those of RabbitMQ and ActiveMQ.
-pub fn with_directory() -> [Case; 2] {
-    ["logins_directory", "logins_tables"].map(|program| Case {
+/// With a real directory: Troika's own settings, those of RabbitMQ and ActiveMQ, and connections through elections.
+pub fn with_directory() -> [Case; 3] {
+    ["logins_directory", "logins_tables", "logins_elections"].map(|program| Case {
         setup: ServerSetup::Asked,
         needs: &[
             ScenarioNeed::Slapd,

@@ -140,6 +140,7 @@ fn every_program_on_disk_is_run() {
         "logins_http_tables".into(),
         "logins_ldap".into(),
         "logins_ldap_tables".into(),
+        "logins_nodes".into(),
         "logins_oauth".into(),
         "logins_oauth_tables".into(),
         "mqtt_steps".into(),
