@@ -26,8 +26,8 @@ pub(crate) struct BackendAsker {
 }
 
 impl BackendAsker {
-    /// The reverse of [`RightsAsker::export`]. The login keeps its key in the cache, which is a MAC by the node that has
-    /// checked the password. So equal logins share their answers here, too, and the key tells this node nothing.
+    /// The reverse of [`RightsAsker::export`]. The login keeps its key in the cache, which is a MAC by the node that
+    /// has checked the password. So equal logins share their answers here, too, and the key tells this node nothing.
     pub fn import(
         runtime: &Handle,
         backend: &Arc<SupervisedBackend>,

@@ -112,7 +112,7 @@ impl Chain {
         leases.find(|it| it.settings() == settings).cloned()
     }
 
-    /// Continues an [exported](RightsAsker::export) asker with the backend that gives the rights in the step of a lease.
+    /// Continues an [exported](RightsAsker::export) asker with the backend that gives the rights under a lease.
     pub fn import_asker(&self, lease: &LoginLease, state: &[u8]) -> Option<Arc<dyn RightsAsker>> {
         let step = self.steps[self.leases.iter().position(|it| it == lease)?];
         let asker = BackendAsker::import(&self.runtime, self.backend(step.rights)?, state);

@@ -21,8 +21,8 @@ const LOGIN_BYTES_MAX: usize = 256 << 10;
 const OTHER_SETTINGS: &str = "the settings of the login backend have changed";
 
 impl Context<'_> {
-    /// For a user with a [backend](User::backend) who has just entered its namespace. `None`: it cannot move. The result
-    /// can contain a password.
+    /// For a user with a [backend](User::backend) who has just entered its namespace. `None`: it cannot move. The
+    /// result can contain a password.
     pub fn export_login(&self, session: SessionId, user: &User) -> Option<Vec<u8>> {
         let lease = user.lease().filter(|it| !it.is_revoked())?;
         let mut out = Vec::new();

@@ -4,7 +4,7 @@
 //! ```text
 //! member                                         each other one, on the control lane
 //!   request: table, last serial number ────────▶ twice a second, and at once after a full portion
-//!                                      ◀──────── portion: table, applied index, the next proofs; none if there is no news
+//!                                      ◀──────── portion: table, applied index, the next proofs; only if there are any
 //! ```
 //!
 //! The member that answers keeps no state, so a lost frame or a restart of either side needs no rule. Each start

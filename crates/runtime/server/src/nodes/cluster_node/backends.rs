@@ -1,7 +1,7 @@
 //! Compares the login backends of the members, whose workers serve the users of those backends.
 //!
-//! Such a user moves only to a member with the leader's `[logins]`. A reload that changes a backend ends the connections
-//! of its users at that node. A reload of the leader ends them at all nodes, because it has admitted them.
+//! Such a user moves only to a member with the leader's `[logins]`. A reload that changes a backend ends the
+//! connections of its users at that node. A reload of the leader ends them at all nodes, because it has admitted them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
