@@ -30,7 +30,7 @@ use crate::run_all;
 use client::ServedClient;
 use judge::ServedJudge;
 use members::SimMember;
-use omissions::Omission;
+use omissions::{LastRequeues, Omission};
 use topology::SentFrames;
 use wires::SimWire;
 
@@ -65,6 +65,7 @@ struct ServedScenario {
     /// By machine.
     members: [SimMember; MEMBERS],
     numbers: [Option<MemberNumber>; MEMBERS],
+    requeues: LastRequeues,
     sent: [SentFrames; MEMBERS],
     wires: Vec<SimWire>,
     /// That of the newest lead that has taken clients.

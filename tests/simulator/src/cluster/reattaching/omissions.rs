@@ -1,7 +1,9 @@
 //! Takes one rule away from the workers and the leader, mostly by changing the frames between them.
 
+use std::collections::BTreeMap;
+
 use broker::command_batch::{Command, Credit, PortableCommand, StreamStart};
-use broker::id::{ConsumerId, Index, SessionId};
+use broker::id::{ConsumerId, Index, ReactorId, SessionId};
 use broker::topology::TopologyChange;
 use broker::workers::HeldDeliveries;
 use reattach::frame::{CoreNews, KnownConsumer, Step, ToCore, ToWorker};
@@ -85,13 +87,15 @@ impl Omission {
     }
 }
 
+/// The last requeue of each worker. It outlasts the trunk that has carried it.
+pub(super) type LastRequeues = BTreeMap<Option<ReactorId>, (SessionId, HeldDeliveries)>;
+
 /// Of one worker.
 #[derive(Default)]
 pub(super) struct Tampering {
     /// Its next commands are those that it repeats.
     is_repeating: bool,
-    /// The last one that it has sent.
-    requeue: Option<(SessionId, HeldDeliveries)>,
+    registered: Option<ReactorId>,
     /// The last one that it has not got.
     warning: u64,
 }
@@ -137,7 +141,12 @@ impl Tampering {
         }
     }
 
-    pub fn toward_core(&mut self, bytes: Vec<u8>, omitted: Option<Omission>) -> Vec<u8> {
+    pub fn toward_core(
+        &mut self,
+        bytes: Vec<u8>,
+        omitted: Option<Omission>,
+        requeues: &mut LastRequeues,
+    ) -> Vec<u8> {
         let Some(omitted) = omitted else { return bytes };
         let mut frame = ToCore::decode(&bytes).expect("the worker has written it");
         match &mut frame {
@@ -150,7 +159,9 @@ impl Tampering {
                     .for_each(|it| change_consumer(it, omitted));
                 match omitted {
                     Omission::DeliveriesStayHeld => held.clear(),
-                    Omission::RequeuesAreNotClaimed => held.extend(self.requeue.take()),
+                    Omission::RequeuesAreNotClaimed => {
+                        held.extend(requeues.remove(&self.registered))
+                    }
                     Omission::ConsumersAreAttached => consumers.clear(),
                     _ => {}
                 }
@@ -160,7 +171,7 @@ impl Tampering {
                 commands.retain_mut(|(session, command)| match command {
                     PortableCommand::Publish { .. } => true,
                     PortableCommand::Other(command) => {
-                        self.change_command(*session, command, omitted);
+                        change_command(*session, command, omitted, requeues);
                         !is_repeating || is_repeated(command, omitted)
                     }
                 });
@@ -173,38 +184,45 @@ impl Tampering {
                 Omission::HandOffsStayHeld => table.copies.clear(),
                 _ => {}
             },
+            ToCore::Hello { registration, .. } => {
+                self.registered = registration.map(|it| it.worker)
+            }
             ToCore::Repeated { .. }
-            | ToCore::Hello { .. }
             | ToCore::Drained
             | ToCore::Reports(_)
             | ToCore::Topology(_) => {}
         }
         frame.encode()
     }
+}
 
-    fn change_command(&mut self, session: SessionId, command: &mut Command, omitted: Omission) {
-        match command {
-            Command::Settle {
-                queue,
-                positions,
-                outcome,
-            } if outcome.requeues() => {
-                let held = HeldDeliveries {
-                    queue: *queue,
-                    consumer: ConsumerId(0),
-                    ack_timeout_ms: None,
-                    positions: positions.as_slice().into(),
-                };
-                self.requeue = Some((session, held));
-            }
-            Command::Change { change, .. } if omitted == Omission::AbandonedQueuesAreDeleted => {
-                // Then the log does not know it as a temporary queue. Its last consumer still deletes it.
-                if let TopologyChange::DeclareQueue(spec) = &mut **change {
-                    spec.durability = broker::id::Durability::Durable;
-                }
-            }
-            _ => {}
+fn change_command(
+    session: SessionId,
+    command: &mut Command,
+    omitted: Omission,
+    requeues: &mut LastRequeues,
+) {
+    match command {
+        Command::Settle {
+            queue,
+            positions,
+            outcome,
+        } if outcome.requeues() => {
+            let held = HeldDeliveries {
+                queue: *queue,
+                consumer: ConsumerId(0),
+                ack_timeout_ms: None,
+                positions: positions.as_slice().into(),
+            };
+            requeues.insert(session.worker(), (session, held));
         }
+        Command::Change { change, .. } if omitted == Omission::AbandonedQueuesAreDeleted => {
+            // Then the log does not know it as a temporary queue. Its last consumer still deletes it.
+            if let TopologyChange::DeclareQueue(spec) = &mut **change {
+                spec.durability = broker::id::Durability::Durable;
+            }
+        }
+        _ => {}
     }
 }
 

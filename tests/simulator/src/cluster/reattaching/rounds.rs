@@ -72,6 +72,7 @@ impl ServedScenario {
             cluster,
             members: Default::default(),
             numbers: [None; MEMBERS],
+            requeues: Default::default(),
             sent: Default::default(),
             wires: Vec::new(),
             term: 0,

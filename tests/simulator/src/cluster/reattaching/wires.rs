@@ -110,7 +110,7 @@ impl ServedScenario {
             let delay = Duration::from_millis(self.rng.below(4));
             wire.to_core.take(time, time + delay, |frame| {
                 sent.count(&frame);
-                tampering.toward_core(frame, omitted)
+                tampering.toward_core(frame, omitted, &mut self.requeues)
             });
             let delay = self.delay_max * self.rng.below(17) as u32 / 16;
             (wire.to_worker).take(time, time + delay, |it| {
