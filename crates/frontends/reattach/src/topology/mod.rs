@@ -9,11 +9,11 @@
 //! Renew ────────────────────────▶ applies the change when no worker has a lease
 //! ```
 //!
-//! **The feed.** The core sends each change, so a worker does not wait for the disk of its own node. It
-//! applies them to a copy, and returns to the node's shared topology when that has caught up. If the feed begins
-//! at a change that the node does not reach in time, the worker asks for the missing ones. If the leader has forgotten
-//! those, a worker without sessions gets the whole topology in slices. One with sessions must wait for its node, because
-//! its front end needs each change.
+//! **The feed.** The core sends each change, so a worker does not wait for the disk of its own node. It applies them to
+//! a copy, and returns to the node's shared topology when that has caught up. If the feed begins at a change that the
+//! node does not reach in time, the worker asks for the missing ones. If the leader has forgotten those, a worker
+//! without sessions gets the whole topology in slices. One with sessions must wait for its node, because its front end
+//! needs each change.
 //!
 //! **The lease.** The leader applies no change while a worker has a lease. Its warning travels while the change is
 //! replicated, so it usually adds no time. A worker that does not answer delays the change, and the log entries behind
