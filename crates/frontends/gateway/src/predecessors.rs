@@ -8,11 +8,9 @@
 //!
 //! Before a login takes over a client id, or is counted for a limit, it waits for its *predecessors*:
 //!
-//! | predecessor | the login waits |
-//! |---|---|
-//! | the connection that has its client id | until the front end has all that the socket has received |
-//! | a connection of the same user and host that has a [name](broker::node::Node::has_names) for itself | if its client has closed it, until it has ended |
-//! | at a limit of connections, any connection of the same user and host | the same |
+//! - The connection that has its client id, until the front end has all that the socket has received.
+//! - A connection of the same user and host that [has names](has_names), if its client has closed it, until it has
+//!   ended. At a limit of connections, that is so for those without names, too.
 //!
 //! A login without predecessors waits for nothing, and no worker hears of it. The front ends only name the login. The
 //! server has the sockets, so it finds the predecessors and asks their workers.

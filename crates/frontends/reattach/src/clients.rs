@@ -78,6 +78,9 @@ pub enum ClientOrder {
     Flush(SessionId),
     /// With a number for the answer.
     Ask(u64, WorkerQuestion),
+    /// A login waits for what the socket has received so far. With a number for the answer, which is a frame of the
+    /// worker's trunk. It needs machine version 6.
+    CheckInput(SessionId, u64),
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -155,6 +158,7 @@ wire_enums! {
         5 => Cut(session),
         6 => Flush(session),
         7 => Ask(number, question),
+        50 => CheckInput(session, number),
     }
     ClientReport {
         1 => Restarted,

@@ -51,27 +51,23 @@ enum Entry {
 }
 
 #[test]
-#[ignore = "no login waits yet"]
 fn clients_see_the_same_without_workers() {
     play_all(0, Entry::Leader);
 }
 
 #[test]
-#[ignore = "no login waits yet"]
 #[cfg(target_os = "linux")]
 fn clients_see_the_same_with_eight_workers() {
     play_all(8, Entry::Leader);
 }
 
 #[test]
-#[ignore = "no login waits yet"]
 #[cfg(target_os = "linux")]
 fn clients_see_the_same_through_a_follower() {
     play_all(0, Entry::Follower);
 }
 
 #[test]
-#[ignore = "no login waits yet"]
 #[cfg(target_os = "linux")]
 fn clients_see_the_same_at_changing_nodes() {
     play_all(2, Entry::AnyNode);

@@ -5,6 +5,7 @@ use broker::node::{MACHINE_VERSION_SIXTH, Node};
 use engine::clock::instant;
 use gateway::event_loop::Engine;
 use gateway::predecessors::{ArrivingLogin, SocketInput, has_names};
+use reattach::clients::ClientOrder;
 
 use super::ConnectionTable;
 use crate::net::connection::Connection;
@@ -74,7 +75,11 @@ impl<O: TableOwner> EarlierConnections for OwnedConnections<'_, O> {
         else {
             return false;
         };
-        connection.check_input(question)
+        let Some(host) = connection.entry().map(|it| it.host) else {
+            return connection.check_input(question);
+        };
+        (table.hosts).order(host, ClientOrder::CheckInput(session, question));
+        true
     }
 
     fn state(&mut self, session: SessionId) -> EarlierState {

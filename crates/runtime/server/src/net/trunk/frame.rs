@@ -5,10 +5,12 @@
 //! credit   bytes: u64 | may borrow: u8
 //! written  bytes: u64
 //! check    question: u64
-//! checked  question: u64 | has unread input: u8
+//! checked  question: u64 | input: u8, where 0 is idle, 1 unread and 2 closed
 //! ```
 
 use std::borrow::Cow;
+
+use gateway::predecessors::SocketInput;
 
 /// Names a connection. The node that has its socket uses each number once.
 pub type CarriedId = u64;
@@ -46,10 +48,10 @@ pub enum TrunkFrame<'a> {
     Broken,
     /// The reason, as a text.
     TlsFailed(Cow<'a, [u8]>),
-    /// It follows the data and the end that the worker has found by then.
+    /// It follows the data that the worker has read by then. For a served client, it names no connection.
     InputChecked {
         question: u64,
-        has_unread: bool,
+        input: SocketInput,
     },
 
     // To the worker.
@@ -112,12 +114,9 @@ impl<'a> TrunkFrame<'a> {
                 numbers[..8].copy_from_slice(&question.to_le_bytes());
                 (30, &numbers[..8])
             }
-            TrunkFrame::InputChecked {
-                question,
-                has_unread,
-            } => {
+            TrunkFrame::InputChecked { question, input } => {
                 numbers[..8].copy_from_slice(&question.to_le_bytes());
-                numbers[8] = (*has_unread).into();
+                numbers[8] = *input as u8;
                 (31, &numbers)
             }
         };
@@ -167,9 +166,10 @@ impl<'a> TrunkFrame<'a> {
             (17, ..) => TrunkFrame::LastPart(payload.into()),
             (18, ..) => TrunkFrame::Part(payload.into()),
             (30, _, Some((question, []))) => TrunkFrame::CheckInput(u64::from_le_bytes(*question)),
-            (31, _, Some((question, [flag @ (0 | 1)]))) => TrunkFrame::InputChecked {
+            (31, _, Some((question, [input @ 0..=2]))) => TrunkFrame::InputChecked {
                 question: u64::from_le_bytes(*question),
-                has_unread: *flag == 1,
+                input: [SocketInput::Idle, SocketInput::Unread, SocketInput::Closed]
+                    [usize::from(*input)],
             },
             _ => return Err(DamagedTrunkFrame("its kind or its length is unknown")),
         };
@@ -196,13 +196,9 @@ impl<'a> TrunkFrame<'a> {
             TrunkFrame::Probe => TrunkFrame::Probe,
             TrunkFrame::Abort => TrunkFrame::Abort,
             TrunkFrame::CheckInput(question) => TrunkFrame::CheckInput(question),
-            TrunkFrame::InputChecked {
-                question,
-                has_unread,
-            } => TrunkFrame::InputChecked {
-                question,
-                has_unread,
-            },
+            TrunkFrame::InputChecked { question, input } => {
+                TrunkFrame::InputChecked { question, input }
+            }
             TrunkFrame::LastPart(bytes) => TrunkFrame::LastPart(bytes.into_owned().into()),
             TrunkFrame::Part(bytes) => TrunkFrame::Part(bytes.into_owned().into()),
         }

@@ -2,7 +2,6 @@
 
 use broker::id::SessionId;
 use gateway::frontend::Connections;
-use gateway::predecessors::SocketInput;
 use links::LinkErrorKind;
 
 use super::end::TrunkEnd;
@@ -139,16 +138,7 @@ impl ConnectionTable {
         id: CarriedId,
         frame: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
-        if let TrunkFrame::InputChecked {
-            question,
-            has_unread,
-        } = frame
-        {
-            let input = if has_unread {
-                SocketInput::Unread
-            } else {
-                SocketInput::Idle
-            };
+        if let TrunkFrame::InputChecked { question, input } = frame {
             self.predecessors.answered(question, input);
         }
         (end.slot_of(id)).map_or(Ok(()), |slot| self.receive(slot, frame))

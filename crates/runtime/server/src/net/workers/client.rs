@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::io::Read;
 use std::time::Duration;
 
+use gateway::predecessors::SocketInput;
 use gateway::resume::Interruption;
 
 use super::ResumeTracking;
@@ -248,8 +249,18 @@ impl CarriedClient {
     }
 
     /// Whether the socket may have bytes that the reactor has not been sent.
-    pub fn has_unread(&self) -> bool {
+    fn has_unread(&self) -> bool {
         !self.early.is_empty() || self.connection.readable
+    }
+
+    pub fn socket_input(&self) -> SocketInput {
+        if self.connection.peer_closed {
+            SocketInput::Closed
+        } else if self.has_unread() {
+            SocketInput::Unread
+        } else {
+            SocketInput::Idle
+        }
     }
 
     /// How much may be read now.

@@ -211,7 +211,7 @@ impl Worker {
         let host = self.host.as_ref();
         let has_parts =
             host.is_some_and(|it| it.has_parts()) && trunk.is_some_and(|it| it.link.is_writable());
-        let has_checks = !self.checks.is_empty();
+        let has_checks = !self.checks.is_empty() || host.is_some_and(|it| it.has_checks());
         if self.has_events || has_input || has_parts || has_checks || !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
@@ -293,12 +293,17 @@ impl Worker {
             if let Some(WorkerClient { client, way, .. }) =
                 self.clients.get_mut(&id).map(Box::as_mut)
             {
-                let has_unread = client.has_unread();
+                let input = client.socket_input();
                 let mut sink = way.sink(id, &mut self.reports, &mut self.trunk);
-                sink.send(TrunkFrame::InputChecked {
-                    question,
-                    has_unread,
-                });
+                sink.send(TrunkFrame::InputChecked { question, input });
+            }
+        }
+        for (question, input) in self.host.iter_mut().flat_map(|it| it.answer_checks()) {
+            // A worker has a trunk to another node only while that one leads.
+            let answer = TrunkFrame::InputChecked { question, input };
+            match &mut self.trunk {
+                Some(trunk) => trunk.batch.send(0, &answer),
+                None => self.reports.report(WorkerReport::Frame(0, answer)),
             }
         }
     }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, SessionId};
 use broker::memory::BlockedPublishers;
 use broker::node::PublisherPaces;
 use broker::topology::FullNamespaces;
 use gateway::frontend::Alarms;
+use gateway::predecessors::SocketInput;
 use gateway::served::{CoreState, WorkerAnswer, WorkerQuestion};
 use reattach::clients::{ClientMove, ClientOrder, ClientReport, LeadState};
 
@@ -22,6 +23,8 @@ pub(super) struct KnownLead {
     paces: PublisherPaces,
     /// As the front end knows them.
     traced: Vec<NamespaceId>,
+    /// Its questions about the input of clients. They are answered after the next poll.
+    checks: Vec<(SessionId, u64)>,
 }
 
 impl KnownLead {
@@ -113,6 +116,9 @@ impl Host {
                     client.is_asked = true;
                 }
             }
+            (ClientOrder::CheckInput(session, question), _) => {
+                self.lead.checks.push((session, question));
+            }
             (ClientOrder::Ask(number, question), _) => {
                 let answer = Box::new(self.answer(&question));
                 self.link.report(ClientReport::Answer(number, answer));
@@ -120,6 +126,21 @@ impl Host {
             (ClientOrder::Disconnect(..) | ClientOrder::Flush(_), None) => {}
         }
         None
+    }
+
+    pub fn has_checks(&self) -> bool {
+        !self.lead.checks.is_empty()
+    }
+
+    /// Must follow a poll. No login waits for the input of a served connection that stays open: it has no client id.
+    pub fn answer_checks(&mut self) -> impl Iterator<Item = (u64, SocketInput)> {
+        let mut clients = (self.hosted.as_mut()).map(|it| &mut it.event_loop.connections);
+        self.lead.checks.drain(..).map(move |(session, question)| {
+            match clients.as_mut().and_then(|it| it.client(session)) {
+                Some(client) if !client.connection.peer_closed => (question, SocketInput::Idle),
+                Some(_) | None => (question, SocketInput::Closed),
+            }
+        })
     }
 
     fn answer(&mut self, question: &WorkerQuestion) -> WorkerAnswer {
