@@ -17,8 +17,8 @@ pub(crate) const CLOSES_MAX: usize = (TURN / cost::CLOSE) as usize;
 impl<O: TableOwner> Closing for O {}
 
 pub(crate) trait Closing: TableOwner {
-    /// Closes the connections that were asked to close and are ready for it, at most `count_max`. Then lets the logins go
-    /// on that have waited for them.
+    /// Closes the connections that were asked to close and are ready for it, at most `count_max`. Then lets the logins
+    /// go on that have waited for them.
     fn close_ended(&mut self, count_max: usize) {
         self.close_ready(count_max);
         self.continue_logins();
