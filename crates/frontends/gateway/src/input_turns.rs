@@ -10,8 +10,8 @@
 //! Each line has its own budget, so heavy connections never use up that of light ones. Within a line, users take
 //! turns, and the connections of a user keep their order. So a user gains no time by opening more connections.
 //!
-//! A worker's [transit](broker::memory::WorkerTransit) can be used up before any budget. In the next turn, arrivals then
-//! wait in line, too, and the lines take turns.
+//! A worker's [transit](broker::memory::WorkerTransit) can be used up before any budget. In the next turn, arrivals
+//! then wait in line, too, and the lines take turns.
 //!
 //! Invariant: the socket of a waiting connection is not read, so its end cannot overtake its frames.
 //!

@@ -11,8 +11,8 @@
 //! holder may grow while it has at most a multiple of the memory that is still free. So the largest holder stops first,
 //! a user that is alone gets nearly everything, and the rest is there for the next one. No holders are compared.
 //!
-//! What can wait has a lower multiple, so deliveries and input stop before a request is refused. Buffers without a holder
-//! have [parts of the limit](BufferLimits).
+//! What can wait has a lower multiple, so deliveries and input stop before a request is refused. Buffers without a
+//! holder have [parts of the limit](BufferLimits).
 //!
 //! # Invariants
 //!

@@ -65,8 +65,8 @@ impl FollowerFlow {
 }
 
 impl Replica {
-    /// Lowers [`ReplicaSettings::in_flight_bytes_max`](crate::ReplicaSettings::in_flight_bytes_max) for what this member
-    /// sends, until the next call.
+    /// Lowers [`ReplicaSettings::in_flight_bytes_max`](crate::ReplicaSettings::in_flight_bytes_max) for what this
+    /// member sends, until the next call.
     pub fn limit_window(&mut self, bytes: usize) {
         self.writes.window_limit_bytes = Some(bytes);
     }
