@@ -132,15 +132,12 @@ fn is_in_transaction(command: &OwnedCommand, was_open: bool) -> bool {
 /// Whether a publish logs its message only for queues that pass the test. A deleted queue is `None`.
 fn all_queues(
     command: &OwnedCommand,
-    topology: Option<&Topology>,
+    topology: &Topology,
     test: fn(Option<&QueueSpec>) -> bool,
 ) -> bool {
-    let (
-        PortableCommand::Publish {
-            logged: Some(copy), ..
-        },
-        Some(topology),
-    ) = (command, topology)
+    let PortableCommand::Publish {
+        logged: Some(copy), ..
+    } = command
     else {
         return false;
     };
@@ -234,12 +231,7 @@ impl Journal {
     }
 
     /// Keeps a command that was taken from the unsent ones, if it may be needed again.
-    pub fn sent(
-        &mut self,
-        session: SessionId,
-        mut command: OwnedCommand,
-        topology: Option<&Topology>,
-    ) {
+    pub fn sent(&mut self, session: SessionId, mut command: OwnedCommand, topology: &Topology) {
         self.order += 1;
         self.bytes -= bytes_of(&command);
         let mut settled = Vec::new();
@@ -290,12 +282,7 @@ impl Journal {
         }
     }
 
-    fn keep_publish(
-        &mut self,
-        session: SessionId,
-        command: OwnedCommand,
-        topology: Option<&Topology>,
-    ) {
+    fn keep_publish(&mut self, session: SessionId, command: OwnedCommand, topology: &Topology) {
         self.numbered += 1;
         self.bytes += bytes_of(&command);
         self.publishes.push_back(Entry {
@@ -463,7 +450,7 @@ impl Journal {
     }
 
     /// A lead has opened the trunk. Takes out the publishes that need not be sent again, and returns their answers.
-    pub fn resolve(&mut self, notes: &PublishNotes, topology: Option<&Topology>) -> Vec<OwnAnswer> {
+    pub fn resolve(&mut self, notes: &PublishNotes, topology: &Topology) -> Vec<OwnAnswer> {
         (self.numbered, self.last_refused) = (notes.through, notes.through);
         let mut answers = Vec::new();
         for entry in std::mem::take(&mut self.unsent) {

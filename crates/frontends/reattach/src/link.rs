@@ -1,9 +1,11 @@
 //! A worker's end of its trunks, one for each lead.
 //!
 //! A pass of its owner:
-//! 1. It gives the event loop the topology of its own node, and then all [notices](WorkerLink::next_notice).
-//! 2. It reads the sockets, and [asks](WorkerLink::ask) about the topology. It parses those bytes in the first pass in
-//!    which it [may](WorkerLink::may_parse). A client whose bytes wait for that is not silent.
+//! 1. It [passes](WorkerLink::follow_node) the state of its own node here. It gives the event loop all
+//!    [notices](WorkerLink::next_notice), each behind the [news](WorkerLink::take_topology_news) of the topology.
+//! 2. It reads the sockets. Without a [lease](WorkerLink::has_lease), it [asks](WorkerLink::ask) about the topology,
+//!    and parses those bytes in the first pass in which it [may](WorkerLink::may_parse). A client whose bytes wait for
+//!    that is not silent.
 //! 3. It [submits](WorkerLink::submit) the commands, and sends the [frames](WorkerLink::take_frames).
 
 use std::borrow::Cow;
@@ -94,8 +96,7 @@ pub struct WorkerLink {
     is_barrier_sent: bool,
     next_barrier: Duration,
     questions: Questions,
-    /// From the first [`WorkerLink::follow_node`].
-    topology: Option<WorkerTopology>,
+    topology: WorkerTopology,
 }
 
 /// The last question about the topology in each of its stages.
@@ -131,6 +132,7 @@ impl WorkerLink {
         member: u64,
         (timeout, absence): (Duration, Duration),
         is_confirmed: fn(Token) -> bool,
+        node: NodeTopology,
     ) -> WorkerLink {
         WorkerLink {
             member,
@@ -151,7 +153,7 @@ impl WorkerLink {
             is_barrier_sent: false,
             next_barrier: Duration::ZERO,
             questions: Questions::default(),
-            topology: None,
+            topology: WorkerTopology::new(node, timeout),
         }
     }
 
@@ -185,9 +187,7 @@ impl WorkerLink {
         self.arrived.clear();
         self.frames.clear();
         self.reports.clear();
-        self.topology
-            .iter_mut()
-            .for_each(WorkerTopology::lose_trunk);
+        self.topology.lose_trunk();
         (self.is_barrier_sent, self.questions.sent) = (false, self.questions.answered);
         let doubted = self.journal.lose_lead(&mut self.sessions);
         (self.notices).extend(doubted.into_iter().map(LinkNotice::InDoubt));
@@ -200,10 +200,8 @@ impl WorkerLink {
     }
 
     pub fn receive(&mut self, frame: Vec<u8>, now: Duration) {
-        if let Some(topology) = &mut self.topology
-            && ToWorker::is_of_feed(&frame)
-        {
-            topology.note_feed();
+        if ToWorker::is_of_feed(&frame) {
+            self.topology.note_feed();
         }
         if !ToWorker::is_urgent(&frame) {
             self.arrived.push_back((now, frame));
@@ -214,32 +212,27 @@ impl WorkerLink {
 
     /// `changes` are those since the last snapshot of the worker's own node.
     pub fn follow_node(&mut self, node: NodeTopology, changes: &[LoggedChange]) {
-        match &mut self.topology {
-            Some(topology) => topology.copy.follow_node(node, changes),
-            None => self.topology = Some(WorkerTopology::new(node, self.timeout)),
-        }
+        self.topology.copy.follow_node(node, changes);
     }
 
-    pub fn topology(&self) -> Option<&Topology> {
-        Some(&self.topology.as_ref()?.copy.topology)
+    pub fn topology(&self) -> &Topology {
+        &self.topology.copy.topology
     }
 
     /// The facts since the last call, if the [topology](WorkerLink::topology) is new. The event loop must get both
     /// before the notice that was taken last.
     pub fn take_topology_news(&mut self) -> Option<Vec<Arc<TopologyFact>>> {
-        self.topology.as_mut()?.copy.take_news()
+        self.topology.copy.take_news()
     }
 
     /// Only a worker with clients keeps a lease.
     pub fn set_has_clients(&mut self, has_clients: bool) {
-        if let Some(topology) = &mut self.topology {
-            topology.has_clients = has_clients;
-        }
+        self.topology.has_clients = has_clients;
     }
 
     /// Whether input that was read before `now` needs no [question](WorkerLink::ask).
     pub fn has_lease(&self, now: Duration) -> bool {
-        self.is_open() && self.topology.as_ref().is_some_and(|it| it.has_lease(now))
+        self.is_open() && self.topology.has_lease(now)
     }
 
     /// The arrival of the oldest frame that waits for a change of the topology.
@@ -306,8 +299,7 @@ impl WorkerLink {
         let barrier = self.needs_barrier().then_some(self.next_barrier);
         let receipt = (self.hand_offs).receipt_deadline(self.timeout / BARRIERS_PER_TIMEOUT);
         let receipt = receipt.filter(|_| self.is_open());
-        let topology = self.topology.as_ref();
-        let request = topology.and_then(|it| it.deadline(self.waits_since()));
+        let request = self.topology.deadline(self.waits_since());
         let ends = [
             barrier,
             receipt,
@@ -327,10 +319,9 @@ impl WorkerLink {
         Some(self.waits_since()? + LAGGING_TIMEOUTS * self.timeout)
     }
 
-    /// The event loop has the topology of the log entry `applied`.
-    pub fn next_notice(&mut self, applied: Index, now: Duration) -> Option<LinkNotice> {
+    pub fn next_notice(&mut self, now: Duration) -> Option<LinkNotice> {
         while self.notices.is_empty()
-            && let known = self.topology.as_ref().map_or(applied, |it| it.copy.through)
+            && let known = self.topology.copy.through
             && let Some((_, frame)) =
                 (self.arrived).pop_front_if(|(_, it)| ToWorker::changed(it) <= known)
         {
@@ -350,10 +341,10 @@ impl WorkerLink {
 
     /// Gives up all sessions. [`LinkNotice::Ended`] follows.
     pub fn end(&mut self, reason: &'static str) {
-        let mut topology = self.topology.take();
-        topology.iter_mut().for_each(WorkerTopology::lose_trunk);
-        *self = WorkerLink::new(self.member, (self.timeout, self.absence), self.is_confirmed);
-        self.topology = topology;
+        self.topology.lose_trunk();
+        let (timeouts, node) = ((self.timeout, self.absence), self.topology.copy.snapshot());
+        let new = WorkerLink::new(self.member, timeouts, self.is_confirmed, node);
+        self.topology = std::mem::replace(self, new).topology;
         self.notices.push_back(LinkNotice::Ended(reason));
     }
 
@@ -375,7 +366,7 @@ impl WorkerLink {
                     (self.notices).push_back(LinkNotice::Registered(registration.worker));
                 }
                 self.phase = LinkPhase::Open;
-                let topology = self.topology.as_ref().map(|it| &it.copy.topology);
+                let topology = &self.topology.copy.topology;
                 let (events, records): (Vec<_>, Vec<_>) =
                     self.journal.resolve(&notes, topology).into_iter().unzip();
                 let records = records.into_iter().flatten();
@@ -405,18 +396,15 @@ impl WorkerLink {
             }
             (CoreNews::Order(order), _) => self.notices.push_back(LinkNotice::Order(order)),
             (CoreNews::Topology(news), _) => {
-                if let Some(topology) = &mut self.topology {
-                    topology.take_news(news)?;
-                }
+                self.topology.take_news(news)?;
             }
             (CoreNews::Urgent(news), _) => {
                 // A large topology may take longer than a frame may wait.
                 if matches!(news, UrgentNews::Slice { .. }) {
                     self.arrived.iter_mut().for_each(|(at, _)| *at = now);
                 }
-                if let Some(topology) = &mut self.topology {
-                    topology.take_urgent(news, self.registration.is_some())?;
-                }
+                self.topology
+                    .take_urgent(news, self.registration.is_some())?;
             }
             (CoreNews::Repeat(numbers), LinkPhase::Greeted) => {
                 (self.frames).append(&mut self.journal.repeat_hand_offs(&numbers));
@@ -585,13 +573,10 @@ impl WorkerLink {
         self.is_open() && !self.is_barrier_sent && self.journal.kept_settlements() > 0
     }
 
-    /// `changed` is the [last change](broker::node::Node::last_change) in the topology of the event loop.
-    pub fn take_frames(&mut self, changed: Index, now: Duration) -> Vec<Vec<u8>> {
-        let changed = self.topology.as_ref().map_or(changed, |it| it.copy.changed);
+    pub fn take_frames(&mut self, now: Duration) -> Vec<Vec<u8>> {
+        let changed = self.topology.copy.changed;
         let (waits_since, is_registered) = (self.waits_since(), self.registration.is_some());
-        while let Some(topology) = &mut self.topology
-            && let Some(request) = topology.next_request(waits_since, is_registered, now)
-        {
+        while let Some(request) = self.topology.next_request(waits_since, is_registered, now) {
             self.frames.push(ToCore::Topology(request).encode());
         }
         if self.phase == LinkPhase::Draining && !self.journal.has_doubts() {
@@ -640,7 +625,7 @@ impl WorkerLink {
         let ToCore::Commands { commands, .. } = frame else {
             unreachable!("it was made above");
         };
-        let topology = self.topology.as_ref().map(|it| &it.copy.topology);
+        let topology = &self.topology.copy.topology;
         for (session, command) in commands {
             if let PortableCommand::Other(command) = &command {
                 self.sessions.sent(session, command);

@@ -73,6 +73,14 @@ impl TopologyCopy {
         }
     }
 
+    pub fn snapshot(&self) -> NodeTopology {
+        NodeTopology {
+            topology: self.topology.clone(),
+            applied: self.through,
+            changed: self.changed,
+        }
+    }
+
     pub fn take_news(&mut self) -> Option<Vec<Arc<TopologyFact>>> {
         self.news.take()
     }

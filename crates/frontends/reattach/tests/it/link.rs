@@ -19,7 +19,7 @@ const UNCONFIRMED: Token = Token(0);
 fn tell(link: &mut WorkerLink, news: CoreNews<'_>) -> Vec<LinkNotice> {
     let changed = Index(0);
     link.receive(ToWorker { changed, news }.encode(), NOW);
-    Vec::from_iter(std::iter::from_fn(|| link.next_notice(changed, NOW)))
+    Vec::from_iter(std::iter::from_fn(|| link.next_notice(NOW)))
 }
 
 fn open(link: &mut WorkerLink, notes: PublishNotes) -> Vec<LinkNotice> {
@@ -45,9 +45,9 @@ fn events(events: Vec<Event>) -> CoreNews<'static> {
 }
 
 fn registered() -> WorkerLink {
-    let mut link = WorkerLink::new(1, (T, 3 * T), |token| token != UNCONFIRMED);
+    let mut link = WorkerLink::new(1, (T, 3 * T), |token| token != UNCONFIRMED, empty_node());
     link.begin_trunk(Vec::new());
-    link.take_frames(Index(0), NOW);
+    link.take_frames(NOW);
     open(&mut link, PublishNotes::default());
     link
 }
@@ -56,7 +56,7 @@ fn send(link: &mut WorkerLink, command: Command) -> Vec<Vec<u8>> {
     let mut batch = CommandBatch::default();
     batch.push(SESSION, command);
     link.submit(batch);
-    link.take_frames(Index(0), NOW)
+    link.take_frames(NOW)
 }
 
 fn consuming(credit: u32, deliveries: impl Iterator<Item = Delivery>) -> WorkerLink {
@@ -76,7 +76,7 @@ fn consuming(credit: u32, deliveries: impl Iterator<Item = Delivery>) -> WorkerL
 fn reattach(link: &mut WorkerLink) -> Vec<Vec<u8>> {
     link.lose_trunk(NOW);
     link.begin_trunk(Vec::new());
-    link.take_frames(Index(0), NOW).split_off(1)
+    link.take_frames(NOW).split_off(1)
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn publishes_are_answered_from_the_notes_or_sent_again_without_volatile_queues()
     publish(&mut batch, 4, &[VOLATILE], b"");
     publish(&mut batch, 5, &[LOGGED, VOLATILE], b"");
     link.submit(batch);
-    link.take_frames(Index(0), NOW);
+    link.take_frames(NOW);
     // The first new lead ends before it has opened the trunk.
     reattach(&mut link);
     reattach(&mut link);
@@ -126,7 +126,7 @@ fn publishes_are_answered_from_the_notes_or_sent_again_without_volatile_queues()
     });
     let expected = ["1 stored", "2 refused", "3 returns body 3", "4 stored"];
     assert_eq!(Vec::from_iter(shown), expected);
-    let frames = link.take_frames(Index(0), NOW);
+    let frames = link.take_frames(NOW);
     let Ok(ToCore::Commands {
         numbered: 3,
         commands,
@@ -190,7 +190,7 @@ fn a_held_message_of_a_group_leaves_its_session_in_doubt() {
     let mut link = consuming(5, [delivery(0), grouped].into_iter());
     let frames = reattach(&mut link);
     assert!(matches!(
-        link.next_notice(Index(0), NOW),
+        link.next_notice(NOW),
         Some(LinkNotice::InDoubt(SESSION))
     ));
     assert!(
@@ -214,10 +214,10 @@ fn a_drain_waits_for_a_purge_and_keeps_the_next_one() {
             result,
         }]),
     );
-    assert_eq!(link.take_frames(Index(0), NOW), [ToCore::Drained.encode()]);
+    assert_eq!(link.take_frames(NOW), [ToCore::Drained.encode()]);
     reattach(&mut link);
     assert!(open(&mut link, PublishNotes::default()).is_empty());
-    assert_eq!(link.take_frames(Index(0), NOW).len(), 1);
+    assert_eq!(link.take_frames(NOW).len(), 1);
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_series_of_declarations_is_repeated_until_it_is_answered() {
     send(&mut link, series.clone());
     reattach(&mut link);
     assert!(open(&mut link, PublishNotes::default()).is_empty());
-    let frames = link.take_frames(Index(0), NOW);
+    let frames = link.take_frames(NOW);
     let Ok(ToCore::Commands { commands, .. }) = ToCore::decode(&frames[0]) else {
         panic!("nothing is sent again");
     };
@@ -254,7 +254,7 @@ fn a_series_of_declarations_is_repeated_until_it_is_answered() {
     assert!(matches!(&notices[..], [LinkNotice::Events(it)] if it.events() == [answer]));
     reattach(&mut link);
     open(&mut link, PublishNotes::default());
-    assert!(link.take_frames(Index(0), NOW).is_empty());
+    assert!(link.take_frames(NOW).is_empty());
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn nothing_is_parsed_while_too_much_is_uncommitted() {
     let (mut link, mut batch) = (registered(), CommandBatch::default());
     (0..16).for_each(|token| publish(&mut batch, token, &[LOGGED], &vec![0; 1 << 20]));
     link.submit(batch);
-    assert_eq!(link.take_frames(Index(0), NOW).len(), 16);
+    assert_eq!(link.take_frames(NOW).len(), 16);
     assert!(!link.may_parse(0));
     let mut news = events(Vec::new());
     if let CoreNews::Events { committed, .. } = &mut news {
@@ -276,8 +276,8 @@ fn nothing_is_parsed_while_too_much_is_uncommitted() {
 fn a_worker_ends_without_a_lead_or_behind_it() {
     let reason_at_deadline = |link: &mut WorkerLink| {
         let deadline = link.deadline().unwrap();
-        assert!(link.next_notice(Index(0), deadline - T / 1_000).is_none());
-        match link.next_notice(Index(0), deadline) {
+        assert!(link.next_notice(deadline - T / 1_000).is_none());
+        match link.next_notice(deadline) {
             Some(LinkNotice::Ended(reason)) => (deadline, reason),
             _ => panic!("it goes on"),
         }
@@ -310,7 +310,7 @@ fn a_refused_publish_is_sent_again_unless_its_client_was_told() {
         .iter()
         .for_each(|it| publish(&mut batch, it.0, &[LOGGED], b""));
     link.submit(batch);
-    link.take_frames(Index(0), NOW);
+    link.take_frames(NOW);
     let refusal = |&token| Event::Done {
         session: SESSION,
         token,
@@ -319,7 +319,7 @@ fn a_refused_publish_is_sent_again_unless_its_client_was_told() {
     tell(&mut link, events(tokens[1..].iter().map(refusal).collect()));
     reattach(&mut link);
     open(&mut link, PublishNotes::default());
-    let frames = link.take_frames(Index(0), NOW);
+    let frames = link.take_frames(NOW);
     let is_unconfirmed = |it: &_| {
         matches!(
             it,
@@ -357,7 +357,7 @@ fn the_get_of_a_session_that_has_ended_is_not_repeated() {
     );
     reattach(&mut link);
     open(&mut link, PublishNotes::default());
-    assert!(link.take_frames(Index(0), NOW).is_empty());
+    assert!(link.take_frames(NOW).is_empty());
 }
 
 #[test]
@@ -375,5 +375,5 @@ fn a_stop_dismisses_only_the_sessions_of_its_worker() {
     }
     link.submit(batch);
     let expected = [Command::Pause, unrouted, Command::Dismiss, end].map(PortableCommand::Other);
-    assert_eq!(commands_of(&link.take_frames(Index(0), NOW)), expected);
+    assert_eq!(commands_of(&link.take_frames(NOW)), expected);
 }

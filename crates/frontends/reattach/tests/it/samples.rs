@@ -10,7 +10,9 @@ use broker::id::{
 };
 use broker::message_group::InMessageGroup;
 use broker::record::{Envelope, Language};
+use broker::topology::Topology;
 use reattach::frame::Registration;
+use reattach::topology::NodeTopology;
 
 pub const T: Duration = Duration::from_secs(1);
 pub const REGISTRATION: Registration = Registration {
@@ -21,6 +23,14 @@ pub const SESSION: SessionId = SessionId::new(1, REGISTRATION.worker, 1);
 pub const CONSUMER: ConsumerId = ConsumerId(9);
 pub const LOGGED: QueueId = QueueId::new(1, ShardId::LOG);
 pub const VOLATILE: QueueId = QueueId::new(2, ShardId::VOLATILE);
+
+pub fn empty_node() -> NodeTopology {
+    NodeTopology {
+        topology: Topology::new(&[], |_| None, Default::default()),
+        applied: Index(0),
+        changed: Index(0),
+    }
+}
 
 pub fn publish(batch: &mut CommandBatch, token: u64, queues: &[QueueId], body: &[u8]) {
     let publish = PublishCommand {

@@ -33,13 +33,8 @@ struct Follower {
 
 impl Follower {
     fn new() -> Follower {
-        let node = NodeTopology {
-            topology: Topology::new(&[], |_| None, Default::default()),
-            applied: Index(0),
-            changed: Index(0),
-        };
-        let mut link = WorkerLink::new(1, (T, 3 * T), |_| true);
-        link.follow_node(node.clone(), &[]);
+        let node = empty_node();
+        let mut link = WorkerLink::new(1, (T, 3 * T), |_| true, node.clone());
         link.begin_trunk(Vec::new());
         let mut follower = Follower { node, link };
         let (registration, notes) = (REGISTRATION, Default::default());
@@ -58,7 +53,7 @@ impl Follower {
     fn tell(&mut self, changed: u64, news: CoreNews<'_>) {
         let changed = Index(changed);
         self.link.receive(ToWorker { changed, news }.encode(), NOW);
-        while self.link.next_notice(Index(0), NOW).is_some() {}
+        while self.link.next_notice(NOW).is_some() {}
     }
 
     fn feed(&mut self, after: u64, through: u64) {
@@ -79,11 +74,11 @@ impl Follower {
         }
         (self.node.applied, self.node.changed) = (Index(through), Index(through));
         self.link.follow_node(self.node.clone(), &changes);
-        while self.link.next_notice(Index(0), NOW).is_some() {}
+        while self.link.next_notice(NOW).is_some() {}
     }
 
     fn requests(&mut self, now: Duration) -> Vec<TopologyRequest> {
-        let frames = self.link.take_frames(Index(0), now);
+        let frames = self.link.take_frames(now);
         let requests = frames.iter().filter_map(|it| match ToCore::decode(it) {
             Ok(ToCore::Topology(request)) => Some(request),
             _ => None,
@@ -102,7 +97,7 @@ impl Follower {
     }
 
     fn topology(&self) -> &Topology {
-        self.link.topology().unwrap()
+        self.link.topology()
     }
 
     fn shares(&self, number: u64) -> bool {
@@ -181,6 +176,6 @@ fn a_worker_with_sessions_ends_if_nobody_has_the_missing_changes() {
     };
     assert_eq!(it.requests(T / 8), [missing]);
     let end = it.link.deadline().unwrap();
-    let notice = it.link.next_notice(Index(0), end);
+    let notice = it.link.next_notice(end);
     assert!(matches!(notice, Some(LinkNotice::Ended(LAGGING))));
 }

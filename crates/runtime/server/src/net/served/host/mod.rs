@@ -17,7 +17,7 @@ mod unchecked;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker::id::{ConsumerId, Index, Millis};
+use broker::id::{ConsumerId, Millis};
 use broker::map::IdMap;
 use broker::topology::{LoggedChange, TopologyFact};
 use config::LimitsConfig;
@@ -281,7 +281,7 @@ impl Host {
         loop {
             let notice = match &mut self.link {
                 CoreLink::Queue(queue) => queue.notices.pop_front(),
-                CoreLink::Reattaching(own) => own.link.next_notice(Index(0), since_boot()),
+                CoreLink::Reattaching(own) => own.link.next_notice(since_boot()),
             };
             self.share_news();
             match notice? {

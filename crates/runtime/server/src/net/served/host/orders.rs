@@ -43,7 +43,7 @@ impl Host {
         let (own, lead) = (&self.node, &self.lead);
         let topology = match &self.link {
             CoreLink::Queue(_) => &own.shared.topology,
-            CoreLink::Reattaching(it) => it.link.topology().expect("it follows its node"),
+            CoreLink::Reattaching(it) => it.link.topology(),
         };
         let mut state = CoreState {
             topology: topology.clone(),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use broker::id::{ConsumerId, Index, Millis, ReactorId, SessionId};
+use broker::id::{ConsumerId, Millis, ReactorId, SessionId};
 use broker::map::IdMap;
 use engine::clock::{instant, since_boot};
 use gateway::client_memory::SWEEP_MS;
@@ -99,8 +99,7 @@ impl Reattaching {
     pub fn new(node: NodeTopology, start: ReattachingStart, random: u64) -> Box<Reattaching> {
         let first = (start.frontend)();
         let timeouts = (start.timeouts.election, start.timeouts.absence);
-        let mut link = WorkerLink::new(start.member, timeouts, first.confirmed_tokens());
-        link.follow_node(node, &[]);
+        let link = WorkerLink::new(start.member, timeouts, first.confirmed_tokens(), node);
         Box::new(Reattaching {
             link,
             first,
@@ -246,7 +245,7 @@ impl Reattaching {
         (self.leaving).retain(|(question, _)| link.is_open() && !link.may_parse(*question));
         own.is_urgent |= self.leaving.len() < before;
         self.link.set_has_clients(has_clients);
-        let frames = self.link.take_frames(Index(0), since_boot());
+        let frames = self.link.take_frames(since_boot());
         if has_clients {
             self.count_relayed(frames.iter().map(Vec::len).sum());
         }
