@@ -280,6 +280,9 @@ impl ServedClient {
         if !self.is_connected {
             return;
         }
+        if !is_calm && !self.stays() && rng.below(400) == 0 {
+            return self.disconnect(judge);
+        }
         self.settle(is_calm, judge, rng);
         if self.awaited.is_none() && self.script.is_empty() && !is_calm && !self.is_leaving {
             self.begin_something(judge, rng);
@@ -327,14 +330,17 @@ impl ServedClient {
         }
     }
 
-    fn begin_something(&mut self, judge: &mut ServedJudge, rng: &mut Rng) {
-        let own = self.queue.clone();
-        let stays = matches!(
+    fn stays(&self) -> bool {
+        matches!(
             self.role,
             ClientRole::Founder | ClientRole::Publisher { .. }
-        );
+        )
+    }
+
+    fn begin_something(&mut self, judge: &mut ServedJudge, rng: &mut Rng) {
+        let own = self.queue.clone();
         match self.role {
-            _ if !stays && rng.below(300) == 0 => self.leave(judge, rng),
+            _ if !self.stays() && rng.below(400) == 0 => self.leave(judge, rng),
             ClientRole::Publisher { has_confirms } => {
                 while self.unconfirmed.len() < UNCONFIRMED_MAX && rng.below(3) == 0 {
                     let queue = judge.choose_queue(rng);
@@ -411,8 +417,9 @@ impl ServedClient {
         (self.unconfirmed).insert(self.published, (message, self.term));
     }
 
-    /// Its confirms will find the socket closed. What that has taken must arrive all the same.
+    /// The answers will find the socket closed. What that has taken must arrive all the same.
     pub fn burst_and_reset(&mut self, queue: usize, judge: &mut ServedJudge, rng: &mut Rng) {
+        encode::method(&mut self.unsent, CHANNEL, &client::qos(1, false));
         while self.unsent.len() < self.habits.buffer_bytes * 7 / 8 {
             self.publish(queue, Promise::Given, judge, rng);
         }

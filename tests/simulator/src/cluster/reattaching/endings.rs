@@ -23,13 +23,13 @@ fn in_all_shapes(play: impl Fn(&mut ServedScenario, usize) -> SimResult) {
 
 impl ServedScenario {
     /// One that is carried and one that is served, at each machine.
-    fn connect_everywhere(&mut self, role: ClientRole) -> SimResult<Vec<usize>> {
+    fn connect_everywhere(&mut self, role: ClientRole, scale: usize) -> SimResult<Vec<usize>> {
         let mut clients = Vec::new();
         for (at, is_carried) in (0..MEMBERS).flat_map(|at| [(at, false), (at, true)]) {
             let habits = ClientHabits {
                 is_carried,
-                buffer_bytes: 256 << 10,
-                body_bytes_max: 4_000,
+                buffer_bytes: scale * (256 << 10),
+                body_bytes_max: scale as u64 * 4_000,
                 ..ClientHabits::default()
             };
             let client = self.connect_with(at, role, habits).expect("it is steady");
@@ -43,7 +43,7 @@ impl ServedScenario {
 #[test]
 fn a_burst_arrives_although_its_socket_is_reset_at_once() {
     in_all_shapes(|it, _| {
-        for client in it.connect_everywhere(ClientRole::Publisher { has_confirms: true })? {
+        for client in it.connect_everywhere(ClientRole::Publisher { has_confirms: true }, 6)? {
             it.clients[client].burst_and_reset(WORK, &mut it.judge, &mut it.rng);
         }
         Ok(())
@@ -53,8 +53,8 @@ fn a_burst_arrives_although_its_socket_is_reset_at_once() {
 #[test]
 fn a_consumer_that_has_not_read_for_a_while_gets_everything() {
     in_all_shapes(|it, leader| {
-        let readers = it.connect_everywhere(ClientRole::Subscriber(Subscription::Exclusive))?;
-        let publisher = it.connect_everywhere(ClientRole::Publisher { has_confirms: true })?[0];
+        let readers = it.connect_everywhere(ClientRole::Subscriber(Subscription::Exclusive), 1)?;
+        let publisher = it.connect_everywhere(ClientRole::Publisher { has_confirms: true }, 1)?[0];
         for reader in &readers {
             it.clients[*reader].is_reading = false;
         }
@@ -78,8 +78,8 @@ fn a_consumer_that_has_not_read_for_a_while_gets_everything() {
 #[test]
 fn a_short_absence_of_a_follower_closes_nobody() {
     in_all_shapes(|it, leader| {
-        it.connect_everywhere(ClientRole::Publisher { has_confirms: true })?;
-        it.connect_everywhere(ClientRole::Subscriber(Subscription::Exclusive))?;
+        it.connect_everywhere(ClientRole::Publisher { has_confirms: true }, 1)?;
+        it.connect_everywhere(ClientRole::Subscriber(Subscription::Exclusive), 1)?;
         let follower = (leader + 1) % MEMBERS;
         for is_paused in [false, true] {
             it.is_calm = false;

@@ -18,6 +18,7 @@ use server::testing::{ClusterTimeouts, SimulatedNode, SimulatedSettings};
 use store::{CheckedStore, NodeId, Rng, SimDisk, StoreOptions};
 
 use super::super::{MEMBERS, T};
+use super::omissions::Tampering;
 use super::wires::SimWire;
 use super::{Omission, ServedScenario};
 use crate::access::SimAccess;
@@ -45,6 +46,7 @@ pub(super) struct SimMember {
     /// When each machine has last answered it. `None`: it knows that the process has ended.
     answered_at: [Option<Duration>; MEMBERS],
     pub lead: Option<SimLead>,
+    pub tampering: Tampering,
 }
 
 pub(super) struct SimLead {
@@ -65,6 +67,7 @@ impl Default for SimMember {
             start: 0,
             answered_at: [None; MEMBERS],
             lead: None,
+            tampering: Tampering::default(),
         }
     }
 }
@@ -189,6 +192,7 @@ impl ServedScenario {
             };
             let start = || Box::new(SimNode::new(empty_engine(), SimAccess, settings));
             (member.node, member.lead) = (has_data.then(start), None);
+            member.tampering = Tampering::default();
             member.answered_at = [Some(it.cluster.time); MEMBERS];
         });
     }

@@ -110,6 +110,10 @@ impl ServedScenario {
             let load = T + T / 8 * self.rng.below(8) as u32;
             self.run_for(load)?;
             match self.rng.below(5) {
+                // Few kills meet a refusal on its way.
+                _ if self.omitted == Some(Omission::RefusedPublishesAreNoted) => {
+                    self.kill_leader()?
+                }
                 0 | 1 => self.kill_leader()?,
                 2 => self.hand_over()?,
                 _ => self.make_trouble()?,
@@ -191,7 +195,8 @@ impl ServedScenario {
         self.cluster.counters.count("kill of the leader");
         // Then commands are committed whose answers have not arrived.
         self.delay_max = T / 4 * self.rng.below(3) as u32;
-        self.run_for(T / 2)?;
+        let time = T / 8 * (1 + self.rng.below(4) as u32);
+        self.run_for(time)?;
         (self.may_close_doubtful, self.delay_max) = (true, Duration::ZERO);
         self.may_close_unserved = true;
         self.cluster.crash_machine(leader);

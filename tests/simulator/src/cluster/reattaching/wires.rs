@@ -7,12 +7,10 @@ use server::testing::{MemorySocket, SocketPeer, TrunkTap};
 use store::Rng;
 
 use super::ServedScenario;
-use super::omissions::Tampering;
 
 pub(super) struct SimWire {
     to_core: WireWay,
     to_worker: WireWay,
-    tampering: Tampering,
 }
 
 struct WireWay {
@@ -45,7 +43,6 @@ impl SimWire {
         let wire = SimWire {
             to_core: way(worker, core, &one, &other),
             to_worker: way(core, worker, &other, &one),
-            tampering: Tampering::default(),
         };
         (wire, [at_worker, at_core])
     }
@@ -106,7 +103,8 @@ impl ServedScenario {
         let (time, omitted) = (self.cluster.time, self.omitted);
         let mut wires = std::mem::take(&mut self.wires);
         for wire in &mut wires {
-            let (tampering, sent) = (&mut wire.tampering, &mut self.sent[wire.to_core.from]);
+            let at = wire.to_core.from;
+            let (tampering, sent) = (&mut self.members[at].tampering, &mut self.sent[at]);
             let delay = Duration::from_millis(self.rng.below(4));
             wire.to_core.take(time, time + delay, |frame| {
                 sent.count(&frame);
