@@ -19,7 +19,10 @@ use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope}
 use gateway::access::{Access, Credentials, Denied, User};
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
-use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, FrontendKind, Peer, Protocol};
+use gateway::frontend::{
+    Alarms, CloseMode, Connections, CoreConnections, Dials, Frontend, FrontendKind, Logins, Peer,
+    Protocol,
+};
 use gateway::frontends::Frontends;
 use gateway::output_budget::OutputBudget;
 use store::{LogEntryBuilder, LogShard, RecordSlot, Term};
@@ -321,36 +324,12 @@ impl Records for ConversationLog {
 
 /// Its cost is in the counts, so it has no table and no limits, unlike the connections of the tests.
 impl Connections for ConversationConnection {
-    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
-        Ok(())
-    }
-
-    fn set_authenticated(&mut self, _: SessionId) {}
-
-    fn set_namespace(&mut self, _: SessionId, _: NamespaceId, _: u64) -> bool {
-        true
-    }
-
-    fn set_user(&mut self, _: SessionId, _: &Arc<str>, _: u64) -> bool {
-        true
-    }
-
-    fn connection_counts(&self, _: NamespaceId, _: &Arc<str>) -> [u64; 2] {
-        [0, 0]
-    }
-
-    fn expect_frame(&mut self, _: SessionId, _: usize) {}
-
     fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
         None
     }
 
     fn out(&mut self, _session: SessionId) -> &mut Vec<u8> {
         &mut self.out
-    }
-
-    fn dial(&mut self, _dialler: Dialler, endpoint: &Endpoint) -> SessionId {
-        panic!("a conversation has one connection, and none to {endpoint}");
     }
 
     fn unsent(&self, _session: SessionId) -> usize {
@@ -374,6 +353,42 @@ impl Connections for ConversationConnection {
 
     fn resume_reading(&mut self, _session: SessionId) {
         self.has_input = true;
+    }
+
+    fn as_core(&self) -> Option<&dyn CoreConnections> {
+        Some(self)
+    }
+
+    fn as_core_mut(&mut self) -> Option<&mut dyn CoreConnections> {
+        Some(self)
+    }
+}
+
+impl Logins for ConversationConnection {
+    fn set_authenticated(&mut self, _: SessionId) {}
+
+    fn set_namespace(&mut self, _: SessionId, _: NamespaceId, _: u64) -> bool {
+        true
+    }
+
+    fn set_user(&mut self, _: SessionId, _: &Arc<str>, _: u64) -> bool {
+        true
+    }
+
+    fn connection_counts(&self, _: NamespaceId, _: &Arc<str>) -> [u64; 2] {
+        [0, 0]
+    }
+
+    fn expect_frame(&mut self, _: SessionId, _: usize) {}
+}
+
+impl Dials for ConversationConnection {
+    fn dial(&mut self, _dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        panic!("a conversation has one connection, and none to {endpoint}");
+    }
+
+    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
+        Ok(())
     }
 }
 

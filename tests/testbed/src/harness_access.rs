@@ -108,6 +108,10 @@ impl Access for &HarnessAccess {
         self.backend.as_ref()?.ask(session, question)
     }
 
+    fn unstored_user(&self, id: &str) -> Option<User> {
+        Some(User::with_id(id))
+    }
+
     fn has_signing_users(&self) -> bool {
         self.users_sign
     }

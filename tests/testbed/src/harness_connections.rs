@@ -12,7 +12,9 @@ use broker::id::{NamespaceId, SessionId};
 use broker::padded_bytes::PaddedBytes;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, Peer, TlsIdentity};
+use gateway::frontend::{
+    CloseMode, Connections, CoreConnections, Dials, Logins, Peer, TlsIdentity,
+};
 use gateway::limited_counts::LimitedCounts;
 use gateway::output_budget::OutputBudget;
 use gateway::refused_change::RefusedChange;
@@ -174,59 +176,10 @@ impl HarnessConnections {
 }
 
 impl Connections for HarnessConnections {
-    fn set_client(&mut self, session: SessionId, user: &gateway::access::User, _client: &str) {
-        if let Some(connection) = self.of(session) {
-            connection
-                .logged_user
-                .get_or_insert_with(|| user.name().to_owned());
-        }
-    }
-
     fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
         if let Some(connection) = self.of(session) {
             connection.refused_changes.push(change);
         }
-    }
-
-    fn set_namespace(&mut self, session: SessionId, namespace: NamespaceId, max: u64) -> bool {
-        self.all.get_mut(&session).is_none_or(|it| {
-            if it.namespace.is_none() && self.in_namespaces.enter(&namespace, max) {
-                it.namespace = Some(namespace);
-            }
-            it.namespace == Some(namespace)
-        })
-    }
-
-    fn set_user(&mut self, session: SessionId, user: &Arc<str>, max: u64) -> bool {
-        self.all.get_mut(&session).is_none_or(|it| {
-            if it.user.is_none() && self.of_users.enter(user, max) {
-                it.user = Some(Arc::clone(user));
-            }
-            it.user.is_some()
-        })
-    }
-
-    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {
-        [
-            self.in_namespaces.count(&namespace),
-            self.of_users.count(user),
-        ]
-    }
-
-    fn offer_move(&mut self, session: SessionId) -> bool {
-        self.workers.are_used && self.workers.movable.insert(session)
-    }
-
-    fn exported_count(&self) -> usize {
-        self.workers.served_count()
-    }
-
-    fn set_authenticated(&mut self, _: SessionId) {}
-
-    fn expect_frame(&mut self, _: SessionId, _: usize) {}
-
-    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
-        Ok(())
     }
 
     fn out(&mut self, session: SessionId) -> &mut Vec<u8> {
@@ -240,14 +193,6 @@ impl Connections for HarnessConnections {
 
     fn log_info(&mut self, line: &str) {
         self.info_lines.push(line.to_owned());
-    }
-
-    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
-        self.dial_count += 1;
-        let session = dialler.session(FIRST_DIALLED + self.dial_count);
-        self.dials.push((session, endpoint.clone()));
-        self.open(session);
-        session
     }
 
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {
@@ -293,6 +238,75 @@ impl Connections for HarnessConnections {
                 connection.transfer_all();
             }
         }
+    }
+
+    fn as_core(&self) -> Option<&dyn CoreConnections> {
+        Some(self)
+    }
+
+    fn as_core_mut(&mut self) -> Option<&mut dyn CoreConnections> {
+        Some(self)
+    }
+}
+
+impl Logins for HarnessConnections {
+    fn offer_move(&mut self, session: SessionId) -> bool {
+        self.workers.are_used && self.workers.movable.insert(session)
+    }
+
+    fn exported_count(&self) -> usize {
+        self.workers.served_count()
+    }
+
+    fn set_authenticated(&mut self, _: SessionId) {}
+
+    fn set_namespace(&mut self, session: SessionId, namespace: NamespaceId, max: u64) -> bool {
+        self.all.get_mut(&session).is_none_or(|it| {
+            if it.namespace.is_none() && self.in_namespaces.enter(&namespace, max) {
+                it.namespace = Some(namespace);
+            }
+            it.namespace == Some(namespace)
+        })
+    }
+
+    fn set_user(&mut self, session: SessionId, user: &Arc<str>, max: u64) -> bool {
+        self.all.get_mut(&session).is_none_or(|it| {
+            if it.user.is_none() && self.of_users.enter(user, max) {
+                it.user = Some(Arc::clone(user));
+            }
+            it.user.is_some()
+        })
+    }
+
+    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {
+        [
+            self.in_namespaces.count(&namespace),
+            self.of_users.count(user),
+        ]
+    }
+
+    fn set_client(&mut self, session: SessionId, user: &gateway::access::User, _client: &str) {
+        if let Some(connection) = self.of(session) {
+            connection
+                .logged_user
+                .get_or_insert_with(|| user.name().to_owned());
+        }
+    }
+
+    fn expect_frame(&mut self, _: SessionId, _: usize) {}
+}
+
+impl Dials for HarnessConnections {
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        self.dial_count += 1;
+        let session = dialler.session(FIRST_DIALLED + self.dial_count);
+        self.dials.push((session, endpoint.clone()));
+        self.open(session);
+        session
+    }
+
+    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
+        Ok(())
     }
 }
 

@@ -156,7 +156,11 @@ impl EndContext<'_, '_> {
 
     /// Ends in [`LinkEnd::opened`](crate::LinkEnd::opened) or [`LinkEnd::lost`](crate::LinkEnd::lost).
     pub fn dial(&mut self, endpoint: &Endpoint) -> SessionId {
-        let session = self.cx.connections.dial(Dialler::Bridges, endpoint);
+        let session = self
+            .cx
+            .connections
+            .core_mut()
+            .dial(Dialler::Bridges, endpoint);
         self.own(session, true)
     }
 

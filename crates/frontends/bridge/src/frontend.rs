@@ -108,7 +108,7 @@ impl Frontend for BridgeFrontend {
     }
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
-        let reason = cx.connections.loss_reason(session);
+        let reason = cx.connections.core().loss_reason(session);
         let fault = LinkFault::new(reason.unwrap_or("the peer has closed the connection"));
         self.lost(session, fault, cx);
     }

@@ -24,7 +24,11 @@ impl AmqpConnection {
     pub fn passes_on(&self, bytes: &[u8], scope: &mut AmqpScope<'_, '_>) -> bool {
         self.phase() == AmqpConnectionPhase::Greeting
             && first_bytes::detect(bytes) == DetectedProtocol::Served(Protocol::Amqp10)
-            && scope.cx.connections.pass_on(self.session, Protocol::Amqp10)
+            && scope
+                .cx
+                .connections
+                .core_mut()
+                .pass_on(self.session, Protocol::Amqp10)
     }
 
     pub fn handle_protocol_header(
@@ -106,7 +110,7 @@ impl AmqpConnection {
                 self.start_heartbeats(scope);
                 self.send(0, &Method::ConnectionOpenOk, scope);
                 self.announce_connection(scope);
-                if scope.cx.connections.offer_move(self.session) {
+                if scope.cx.connections.core_mut().offer_move(self.session) {
                     self.notify(CodecNotice::MayMove);
                 }
                 Ok(())
@@ -152,7 +156,7 @@ impl AmqpConnection {
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
         let connections_max = scope.shared.settings.amqp.connection_limit();
-        let exported = scope.cx.connections.exported_count();
+        let exported = scope.cx.connections.core().exported_count();
         if scope.shared.counts.connections() + exported >= connections_max {
             return Err(AmqpError::not_allowed(format!(
                 "connection refused: node connection limit ({connections_max}) is reached"
@@ -318,7 +322,11 @@ impl AmqpConnection {
         scope: &mut AmqpScope<'_, '_>,
     ) {
         let login = result.map(|user| {
-            scope.cx.connections.set_client(self.session, &user, client);
+            scope
+                .cx
+                .connections
+                .core_mut()
+                .set_client(self.session, &user, client);
             self.client.set_user(user, self.session, mechanism);
         });
         let user = self.client.user().map(User::name);
@@ -326,7 +334,11 @@ impl AmqpConnection {
         observer.login(self.client.peer(), PROTOCOL, Some(mechanism.name()), user);
         match login {
             Ok(()) => {
-                scope.cx.connections.set_authenticated(self.session);
+                scope
+                    .cx
+                    .connections
+                    .core_mut()
+                    .set_authenticated(self.session);
                 self.enter(AmqpConnectionPhase::Tuning);
                 self.send(0, &scope.shared.settings.offer().tune(), scope);
             }

@@ -86,7 +86,12 @@ impl<'a> Handshake<'a> {
             None => Err(format!("user '{id}' is deleted")),
         };
         let Some(login) = self.login else {
-            return stored().map(|it| User::stored(it));
+            let unstored = || {
+                cx.access
+                    .unstored_user(id)
+                    .filter(|_| topology.user(id).is_none())
+            };
+            return unstored().map_or_else(|| stored().map(|it| User::stored(it)), Ok);
         };
         // Its rights may come from outside, and then the virtual host would admit it.
         if !is_outside_user(id) {

@@ -250,7 +250,11 @@ impl MqttConnection {
             && let Ok(Some(size)) = self.decoder.packet_length(bytes)
             && size >= UNAUTHENTICATED_BYTES_MAX
         {
-            scope.cx.connections.expect_frame(self.session, size);
+            scope
+                .cx
+                .connections
+                .core_mut()
+                .expect_frame(self.session, size);
         }
     }
 

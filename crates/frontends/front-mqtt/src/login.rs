@@ -173,7 +173,9 @@ impl MqttLogins {
             return Err(MqttLoginRefusal::BadCredentials);
         };
         let shown = |name: &str| String::from_iter(name.chars().take(NAME_SHOWN_MAX));
-        cx.connections.set_client(session, &user, &shown(client_id));
+        cx.connections
+            .core_mut()
+            .set_client(session, &user, &shown(client_id));
         let replaced = |namespace| {
             (shared.directory).replaced_by(&(namespace, client_id.into()), Arc::clone(user.id()))
         };
@@ -184,7 +186,7 @@ impl MqttLogins {
             refusal
         })?;
         cx.names = cx.topology.scope(namespace);
-        cx.connections.set_authenticated(session);
+        cx.connections.core_mut().set_authenticated(session);
         Ok((
             self.rights(user, session, client_id, &shared.jms),
             namespace,

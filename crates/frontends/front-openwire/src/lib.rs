@@ -260,7 +260,7 @@ impl Service for OpenwireFrontend {
         let is_closed = matches!(signal, Signal::Closed);
         self.with(session, cx, |it, scope| it.signal(signal, scope));
         if is_closed {
-            if let Some(reason) = cx.connections.loss_reason(session) {
+            if let Some(reason) = cx.connections.core().loss_reason(session) {
                 self.shared.networks.note_failure(session, reason);
             }
             self.link_ended(session, cx);

@@ -277,7 +277,7 @@ impl Service for RocketmqFrontend {
         self.shared.load_soft_state(cx);
         let connection = RocketmqConnection::new(session, peer, &self.shared, cx);
         if connection.caller.identity.is_authenticated() {
-            cx.connections.set_authenticated(session);
+            cx.connections.core_mut().set_authenticated(session);
         }
         self.shared
             .connections

@@ -257,8 +257,8 @@ impl StreamConnection {
 
     fn admit(&mut self, correlation: u32, user: User, scope: &mut StreamScope<'_, '_>) {
         let (shared, connections) = (&mut *scope.shared, &mut scope.cx.connections);
-        connections.set_authenticated(self.session);
-        connections.set_client(
+        connections.core_mut().set_authenticated(self.session);
+        connections.core_mut().set_client(
             self.session,
             &user,
             &std::mem::take(&mut self.terms.client_name),

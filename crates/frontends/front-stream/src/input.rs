@@ -131,7 +131,11 @@ impl StreamConnection {
             && let Some(size) =
                 StreamFrame::size(bytes).filter(|size| *size >= UNAUTHENTICATED_BYTES_MAX)
         {
-            scope.cx.connections.expect_frame(self.session, size);
+            scope
+                .cx
+                .connections
+                .core_mut()
+                .expect_frame(self.session, size);
         }
     }
 

@@ -182,6 +182,11 @@ pub trait Access {
         Some(RightsDecision::FAILED)
     }
 
+    /// A user with this id who has logged in at another thread, and is not in the topology. A server has none.
+    fn unstored_user(&self, _id: &str) -> Option<User> {
+        None
+    }
+
     /// The current lease of the step that has these [settings](LoginLease::settings). Only a worker needs it, for a
     /// [login that has moved](crate::frontend::Context::import_login).
     fn lease(&self, _settings: u64) -> Option<LoginLease> {

@@ -380,8 +380,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     fn expect_token(&mut self, session: SessionId) {
         let topology = self.engine.topology();
         let token = self.access.access(topology, self.now).token_bytes_max();
-        if token > 0 {
-            (self.connections).expect_frame(session, UNAUTHENTICATED_BYTES_MAX + token);
+        if let Some(core) = self.connections.as_core_mut().filter(|_| token > 0) {
+            core.expect_frame(session, UNAUTHENTICATED_BYTES_MAX + token);
         }
     }
 

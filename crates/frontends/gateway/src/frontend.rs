@@ -27,8 +27,8 @@ use crate::resume::Interruption;
 use crate::served::{FrontendSeed, WorkerReach};
 use crate::serving::{PartitionEnds, ServingNodes, SlaveProgress};
 pub use connections::{
-    CLOSED_BY_CLIENT, CloseMode, Connections, UNAUTHENTICATED_BYTES_MAX,
-    UNAUTHENTICATED_UNSENT_BYTES_MAX,
+    CLOSED_BY_CLIENT, CloseMode, Connections, CoreConnections, Dials, Logins,
+    UNAUTHENTICATED_BYTES_MAX, UNAUTHENTICATED_UNSENT_BYTES_MAX,
 };
 pub use context::{Context, EntryRefusal};
 pub use protocol::{FrontendKind, Protocol, ProtocolFamily, ProtocolSpec};
@@ -290,7 +290,7 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
 
 /// The calls that only some front ends need. They do not pass the [shell](crate::shell).
 pub trait FrontendHooks {
-    /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
+    /// The end of a [`Dials::dial`] that has not connected. No `closed` follows.
     fn dial_failed(&mut self, _session: SessionId, _failure: DialFailure, _cx: &mut Context<'_>) {}
 
     /// The groups that the server must join for this lead.
@@ -312,7 +312,7 @@ pub trait FrontendHooks {
         None
     }
 
-    /// Removes a connection that has [offered to move](Connections::offer_move), and returns its state. It may go on as
+    /// Removes a connection that has [offered to move](Logins::offer_move), and returns its state. It may go on as
     /// another session. `None`: it stays here.
     fn export(
         &mut self,

@@ -80,7 +80,10 @@ impl Context<'_> {
             .user(user.id())
             .and_then(|it| it.connections_max);
         let limits = [namespace.spec.connections_max, of_user];
-        let counts = self.connections.connection_counts(namespace.id, user.id());
+        let counts = self
+            .connections
+            .core()
+            .connection_counts(namespace.id, user.id());
         let is_at_limit =
             (limits.iter().zip(counts)).any(|(max, count)| max.is_some_and(|it| count >= it));
         let (id_holder, is_predecessor): (_, Option<&dyn Fn(SessionId) -> bool>) = match needs {

@@ -2,7 +2,7 @@
 
 use gateway::bridges::BridgeUri;
 use gateway::dial::Endpoint;
-use gateway::frontend::Connections;
+use gateway::frontend::Dials;
 use server::mailbox::{LoopQuery, LoopView};
 
 pub(super) fn endpoint(uri: &BridgeUri, needs_allow_list: bool) -> Result<Endpoint, String> {

@@ -224,7 +224,9 @@ fn enter(
     if is_unknown && !usual.contains(&vhost.as_str()) {
         return Err(denied);
     }
-    (scope.cx.connections).set_client(conn.session, &user, &login.client_id);
+    (scope.cx.connections)
+        .core_mut()
+        .set_client(conn.session, &user, &login.client_id);
     let rights = match scope.shared.jms.state().settings.authorization.clone() {
         Some(entries) => Rights::jms(user, conn.session, Some(entries)),
         None => Rights::amqp(user, conn.session),
@@ -241,7 +243,11 @@ fn enter(
     (conn.client).set_properties(TableRef::parse(&properties).unwrap_or_default());
     let entered = conn.enter_vhost(vhost, scope);
     entered.map_err(|error| format!("{denied}: {}", error.text(vhost)))?;
-    scope.cx.connections.set_authenticated(conn.session);
+    scope
+        .cx
+        .connections
+        .core_mut()
+        .set_authenticated(conn.session);
     conn.enter(AmqpConnectionPhase::Running);
     conn.announce_connection(scope);
     call(Method::ChannelOpen, conn, scope);

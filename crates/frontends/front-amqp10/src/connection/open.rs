@@ -29,7 +29,11 @@ impl Amqp10Connection {
         scope.client.container_id = open.container_id.into();
         self.properties = report::properties_table(open.properties);
         if let Some(user) = scope.client.rights.user() {
-            (scope.cx.connections).set_client(scope.client.session, user, open.container_id);
+            (scope.cx.connections).core_mut().set_client(
+                scope.client.session,
+                user,
+                open.container_id,
+            );
         }
 
         scope

@@ -158,7 +158,11 @@ impl Amqp10Connection {
         }
         scope.client.rights = Rights::jms(user, scope.client.session, entries);
         events::login_finished(self.mechanism, scope);
-        scope.cx.connections.set_authenticated(scope.client.session);
+        scope
+            .cx
+            .connections
+            .core_mut()
+            .set_authenticated(scope.client.session);
         self.phase = if self.skips_sasl {
             Amqp10Phase::Opening
         } else {

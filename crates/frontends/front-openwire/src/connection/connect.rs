@@ -103,8 +103,10 @@ impl OpenwireConnection {
             address,
         );
         let connections = &mut scope.cx.connections;
-        connections.set_client(scope.session, &user, &client.to_str());
-        connections.set_authenticated(scope.session);
+        connections
+            .core_mut()
+            .set_client(scope.session, &user, &client.to_str());
+        connections.core_mut().set_authenticated(scope.session);
         // An administrator of the HTTP API can change all rights, so no entry limits it, unless the API has opened the
         // connection without that tag.
         let is_administrator = |it: &User| it.has_tag(ADMINISTRATOR);

@@ -90,7 +90,9 @@ impl OpenwireConnection {
         let size = bytes.first_chunk().map_or(0, |it| u32::from_be_bytes(*it));
         let end = SIZE_PREFIX_BYTES + size as usize;
         let connections = &mut scope.cx.connections;
-        connections.expect_frame(scope.session, end + UNAUTHENTICATED_BYTES_MAX);
+        connections
+            .core_mut()
+            .expect_frame(scope.session, end + UNAUTHENTICATED_BYTES_MAX);
         let behind = list.and(bytes.get(end..)).unwrap_or_default();
         let Some(received) = scope.wire.codec.peek(behind)? else {
             return Ok(false);

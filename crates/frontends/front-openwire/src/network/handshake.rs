@@ -54,7 +54,7 @@ impl OpenwireConnection {
         let (networks, bridge) = (&mut scope.shared.networks, quoted(&peer.options.name));
         networks.accept(scope.session, (&bridge, &link), remote, scope.cx);
         if peer.is_duplex {
-            scope.cx.connections.set_duplex(scope.session);
+            scope.cx.connections.core_mut().set_duplex(scope.session);
         }
         self.start_bridge(scope);
     }
@@ -96,7 +96,9 @@ impl OpenwireConnection {
         scope.client.register_dialled(&peer.options);
         scope.wire.codec.allow_frames_of(ours.frame_bytes_max);
         if let Some(user) = scope.client.rights().user() {
-            (scope.cx.connections).set_client(scope.session, user, &peer.name);
+            (scope.cx.connections)
+                .core_mut()
+                .set_client(scope.session, user, &peer.name);
         }
         self.sessions.open_default();
         scope.wire.lifecycle.enter(OpenwirePhase::Open);

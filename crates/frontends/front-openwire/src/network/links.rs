@@ -213,6 +213,7 @@ impl Networks {
                     let endpoint = &dialling.endpoints[dialling.current];
                     let session = cx
                         .connections
+                        .core_mut()
                         .dial(Dialler::Frontend(Protocol::Openwire), endpoint);
                     let scheme = if endpoint.tls.is_some() { "ssl" } else { "tcp" };
                     link.status.target.uri =

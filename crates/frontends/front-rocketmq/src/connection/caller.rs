@@ -136,7 +136,10 @@ impl<'c> RocketmqScope<'_, 'c> {
             .identity
             .log_unnamed_client(self.caller.session, command, self.cx);
         if !was_known {
-            self.cx.connections.set_authenticated(self.caller.session);
+            self.cx
+                .connections
+                .core_mut()
+                .set_authenticated(self.caller.session);
         }
         if (self.caller.entered_as.is_none()
             || self.caller.identity.current().signer != last_signer)

@@ -191,7 +191,7 @@ impl ClientIdentity {
         if !self.is_named
             && let Some(user) = self.user()
         {
-            cx.connections.set_client(session, user, client);
+            cx.connections.core_mut().set_client(session, user, client);
             self.is_named = true;
         }
     }

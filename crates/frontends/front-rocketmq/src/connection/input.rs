@@ -80,7 +80,11 @@ impl RocketmqInput {
             Ok(Some(frame)) => return Some(frame),
             Ok(None) => {
                 if !is_authenticated && let Some(frame_bytes) = self.large_frame_bytes(rest) {
-                    scope.cx.connections.expect_frame(session, frame_bytes);
+                    scope
+                        .cx
+                        .connections
+                        .core_mut()
+                        .expect_frame(session, frame_bytes);
                 }
             }
             // The protocol has no error response for an unreadable frame.

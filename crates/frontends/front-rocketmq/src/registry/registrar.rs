@@ -210,7 +210,7 @@ impl DialledNameServer {
 
     fn dial(&mut self, endpoint: &Endpoint, cx: &mut Context<'_>) {
         let dialler = Dialler::Frontend(Protocol::Rocketmq);
-        self.dialled = Some(cx.connections.dial(dialler, endpoint));
+        self.dialled = Some(cx.connections.core_mut().dial(dialler, endpoint));
     }
 
     fn close(&mut self, cx: &mut Context<'_>) {

@@ -1,6 +1,6 @@
 //! Outgoing connections, as a front end sees them.
 //!
-//! [`Connections::dial`](crate::frontend::Connections::dial) returns a session at once. The server
+//! [`Dials::dial`](crate::frontend::Dials::dial) returns a session at once. The server
 //! resolves the name, checks the address, connects and runs the TLS handshake.
 //!
 //! Invariants:

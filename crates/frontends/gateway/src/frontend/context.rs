@@ -254,7 +254,11 @@ impl<'a> Context<'a> {
         let max = namespace.spec.connections_max;
         let max = max.filter(|_| replaced == ReplacedConnection::None);
         let max = max.unwrap_or(u64::MAX);
-        if !self.connections.set_namespace(session, namespace.id, max) {
+        if !self
+            .connections
+            .core_mut()
+            .set_namespace(session, namespace.id, max)
+        {
             let limit = Limit::set_by("connections of a virtual host", "max-connections");
             return Err((limit, EntryRefusal::NamespaceLimit(max)));
         }
@@ -262,7 +266,11 @@ impl<'a> Context<'a> {
         let max = known.and_then(|known| known.connections_max);
         let max = max.filter(|_| replaced != ReplacedConnection::OfSameUser);
         let max = max.unwrap_or(u64::MAX);
-        if !self.connections.set_user(session, user.id(), max) {
+        if !self
+            .connections
+            .core_mut()
+            .set_user(session, user.id(), max)
+        {
             let limit = Limit::set_by("connections of a user", "max-connections");
             return Err((limit, EntryRefusal::UserLimit(max)));
         }
@@ -286,7 +294,10 @@ impl<'a> Context<'a> {
 
     /// The limit that a connection would reach if it might enter a namespace.
     pub fn reached_limit(&self, user: &User, namespace: &Namespace) -> Option<EntryRefusal> {
-        let counts = self.connections.connection_counts(namespace.id, user.id());
+        let counts = self
+            .connections
+            .core()
+            .connection_counts(namespace.id, user.id());
         let [in_namespace, of_user] = counts;
         let known = self.topology.user(user.id());
         let namespace_max = namespace.spec.connections_max;

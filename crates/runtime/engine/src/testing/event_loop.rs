@@ -1,13 +1,10 @@
 //! The server's event loop without front ends. Tests push commands and read its internal events.
 
-use std::sync::Arc;
-
 use broker::command_batch::CommandBatch;
-use broker::id::{Millis, NamespaceId, SessionId};
+use broker::id::{Millis, SessionId};
 use broker::padded_bytes::PaddedBytes;
 use broker::topology::Topology;
 use gateway::access::{Access, Credentials, Denied, User};
-use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, EventLoop};
 use gateway::frontend::{CloseMode, Connections, Peer};
 use gateway::frontends::Frontends;
@@ -53,30 +50,6 @@ impl Connections for NoConnections {
     fn out(&mut self, _: SessionId) -> &mut Vec<u8> {
         unreachable!("only front ends write")
     }
-
-    fn dial(&mut self, _: Dialler, _: &Endpoint) -> SessionId {
-        unreachable!("only front ends dial")
-    }
-
-    fn check_dial(&self, _: &Endpoint) -> Result<(), DialFailure> {
-        unreachable!("only front ends dial")
-    }
-
-    fn set_authenticated(&mut self, _: SessionId) {}
-
-    fn set_namespace(&mut self, _: SessionId, _: NamespaceId, _: u64) -> bool {
-        false
-    }
-
-    fn set_user(&mut self, _: SessionId, _: &Arc<str>, _: u64) -> bool {
-        false
-    }
-
-    fn connection_counts(&self, _: NamespaceId, _: &Arc<str>) -> [u64; 2] {
-        [0, 0]
-    }
-
-    fn expect_frame(&mut self, _: SessionId, _: usize) {}
 
     fn output_budget_mut(&mut self) -> Option<&mut OutputBudget> {
         None

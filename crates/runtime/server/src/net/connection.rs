@@ -95,7 +95,7 @@ pub struct Connection {
     pub opened_at: Instant,
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// Limit of `unread` until the peer is authenticated; see `Connections::expect_frame`.
+    /// Limit of `unread` until the peer is authenticated; see `Logins::expect_frame`.
     unauthenticated_bytes_max: usize,
     pub stage: ConnectionStage,
     /// The TLS of the socket. For the client's, see [`Connection::client_tls`].
@@ -115,7 +115,7 @@ pub struct Connection {
     pub local_user: Option<Box<gateway::access::User>>,
     /// This server has dialled the peer.
     pub dialled: Option<Box<DialOrigin>>,
-    /// See `Connections::set_duplex`.
+    /// See `Logins::set_duplex`.
     pub is_duplex: bool,
 }
 
@@ -168,7 +168,7 @@ pub struct StreamState {
 /// What a front end has dialled.
 pub struct DialOrigin {
     pub endpoint: Endpoint,
-    /// See `Connections::loss_reason`.
+    /// See `Dials::loss_reason`.
     pub loss_reason: Option<String>,
 }
 

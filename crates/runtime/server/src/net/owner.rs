@@ -1,12 +1,10 @@
 //! What owns a [table of connections](ConnectionTable): the reactor, or a simulation. The core's end of trunks and
 //! hosts, and the closing of connections, are written against this, so that both run the same code.
 
-use std::borrow::{Borrow, BorrowMut};
-
 use broker::id::SessionId;
 use engine::clock::Clock;
 use engine::{BrokerEngine, EngineError};
-use gateway::event_loop::{AccessControl, Engine, EventLoop};
+use gateway::event_loop::{AccessControl, EventLoop};
 use links::{LinkError, LinkIdentity};
 
 use crate::net::connection::Connection;
@@ -18,8 +16,7 @@ use crate::net::workers::{LeaderWay, WorkerPanic};
 use crate::nodes::cluster_node::NodeRelays;
 use crate::nodes::relay::ClusterTimeouts;
 
-pub(crate) type OwnedLoop<O> =
-    EventLoop<<O as TableOwner>::Engine, ConnectionTable, <O as TableOwner>::Access>;
+pub(crate) type OwnedLoop<O> = EventLoop<BrokerEngine, ConnectionTable, <O as TableOwner>::Access>;
 
 pub(crate) struct OwnerParts<'a, O: TableOwner> {
     pub event_loop: &'a mut OwnedLoop<O>,
@@ -55,7 +52,6 @@ pub(crate) enum TrunkNews<'a> {
 }
 
 pub(crate) trait TableOwner: Sized {
-    type Engine: Engine<Error = EngineError> + BorrowMut<BrokerEngine>;
     type Access: AccessControl;
 
     fn parts(&mut self) -> OwnerParts<'_, Self>;
@@ -99,13 +95,13 @@ pub(crate) trait TableOwner: Sized {
 
     #[inline]
     fn engine(&mut self) -> &mut BrokerEngine {
-        self.event_loop().engine.borrow_mut()
+        &mut self.event_loop().engine
     }
 
     /// Both at once.
     #[inline]
     fn engine_and_table(&mut self) -> (&BrokerEngine, &mut ConnectionTable) {
         let event_loop = self.event_loop();
-        (event_loop.engine.borrow(), &mut event_loop.connections)
+        (&event_loop.engine, &mut event_loop.connections)
     }
 }

@@ -8,7 +8,7 @@ use broker::limits_met::Limit;
 use config::TransportOpening;
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{
-    CloseMode, Connections, Peer, Protocol, StompDialect, UNAUTHENTICATED_BYTES_MAX,
+    CloseMode, Connections, Logins, Peer, Protocol, StompDialect, UNAUTHENTICATED_BYTES_MAX,
 };
 
 use super::Reactor;
@@ -54,7 +54,7 @@ impl Reactor {
         }
     }
 
-    /// Moves the connections that a front end has [passed on](Connections::pass_on). The first front end has them
+    /// Moves the connections that a front end has [passed on](Logins::pass_on). The first front end has them
     /// from the start, so that its clients wait for nothing and its time limits apply to silent ones.
     pub(super) fn pass_on_connections(&mut self) {
         for (session, protocol) in self.event_loop.connections.take_passed_on() {

@@ -1,7 +1,7 @@
 //! The reactor as the [owner](TableOwner) of its connections.
 
 use broker::id::SessionId;
-use engine::{BrokerEngine, EngineError};
+use engine::EngineError;
 use gateway::dial::is_bridge_session;
 
 use super::Reactor;
@@ -18,7 +18,6 @@ pub(super) fn system_entropy() -> Box<dyn FnMut() -> u64> {
 }
 
 impl TableOwner for Reactor {
-    type Engine = BrokerEngine;
     type Access = AccessRules;
 
     #[inline]

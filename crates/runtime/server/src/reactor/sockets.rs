@@ -194,7 +194,7 @@ impl Reactor {
     }
 
     /// Closes unauthenticated connections whose large frames exceed the common limit;
-    /// see `Connections::expect_frame`.
+    /// see `Logins::expect_frame`.
     fn limit_large_frames(&mut self) {
         let now = self.event_loop.now;
         while let Some(slot) = self

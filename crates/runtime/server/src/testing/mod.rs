@@ -135,7 +135,6 @@ impl<A: AccessControl> SimulatedNode<A> {
 }
 
 impl<A: AccessControl> TableOwner for SimulatedNode<A> {
-    type Engine = BrokerEngine;
     type Access = A;
 
     fn parts(&mut self) -> OwnerParts<'_, Self> {

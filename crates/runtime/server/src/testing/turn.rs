@@ -176,6 +176,9 @@ impl<A: AccessControl> SimulatedNode<A> {
         let connection = event_loop.connections.at(slot)?;
         connection.queued = false;
         let session = (connection.may_read(&self.settings.limits)).then_some(connection.session)?;
+        if event_loop.connections.predecessors.holds(session) {
+            return None;
+        }
         let bytes_max = event_loop.read_bytes_max(session)?;
         let connection = event_loop.connections.at(slot)?;
         let is_in_scratch = connection.unread_is_short();

@@ -272,7 +272,9 @@ impl ServedClient {
 
     pub fn disconnect(&mut self, judge: &mut ServedJudge) {
         self.is_connected = false;
-        self.socket.close(self.number.is_multiple_of(2));
+        // The system answers further bytes with a reset.
+        self.socket
+            .close(!self.is_over || self.number.is_multiple_of(2));
         judge.disconnected(self.number);
     }
 

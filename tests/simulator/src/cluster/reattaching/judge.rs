@@ -57,9 +57,6 @@ struct JudgedMessage {
 pub(super) struct ServedJudge {
     pub counters: SimCounters,
     pub queues: Vec<JudgedQueue>,
-    /// A lead may have ended in this round. A message that has reached a temporary queue without the log is then sent
-    /// again, and is returned if that queue has ended meanwhile.
-    pub may_repeat_publishes: bool,
     messages: Vec<JudgedMessage>,
     /// The messages before it were judged in earlier rounds.
     first_of_round: MessageId,
@@ -186,13 +183,11 @@ impl ServedJudge {
 
     pub fn returned(&mut self, id: MessageId) -> SimResult {
         let message = &mut self.messages[id];
+        message.promise = Promise::Refused;
         let queue = &self.queues[message.queue];
         let words = format!("message {id} is returned for {}", queue.name);
-        if !self.may_repeat_publishes {
-            message.promise = Promise::Refused;
-        }
-        let may_be_gone = message.receivers.is_empty() || self.may_repeat_publishes;
-        let Some((subscriber, _)) = queue.subscriber.filter(|_| may_be_gone) else {
+        let Some((subscriber, _)) = queue.subscriber.filter(|_| message.receivers.is_empty())
+        else {
             return Err(format!("{words}, and {:?} got it", message.receivers).into());
         };
         (self.suspicions).push(([subscriber; 2], words));

@@ -66,7 +66,6 @@ impl ServedScenario {
                 self.clients[usize::from(known.remote.port())].session = Some(known.session);
             }
         }
-        self.judge.may_repeat_publishes = self.may_close_unserved || self.may_close_any;
         let lead = self.leader().and_then(|it| self.members[it].lead.as_ref());
         self.term = lead.map_or(self.term, |it| it.term);
         for number in 0..self.clients.len() {

@@ -15,7 +15,8 @@ use gateway::access::User;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{
-    AdvertisedAddress, CloseMode, Connections, ListenerTraits, Protocol, TlsIdentity,
+    AdvertisedAddress, CloseMode, Connections, CoreConnections, Dials, ListenerTraits, Logins,
+    Protocol, TlsIdentity,
 };
 use gateway::output_budget::OutputBudget;
 use gateway::predecessors::ArrivingLogin;
@@ -51,15 +52,6 @@ impl Connections for ConnectionTable {
         }
     }
 
-    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
-        self.order_dial(dialler, endpoint)
-    }
-
-    fn pass_on(&mut self, session: SessionId, protocol: Protocol) -> bool {
-        self.passed_on.push((session, protocol));
-        true
-    }
-
     fn run_job(&mut self, job: Box<dyn FnOnce() + Send>) {
         let Some(waker) = &self.waker else {
             return job();
@@ -74,73 +66,6 @@ impl Connections for ConnectionTable {
         tracing::info!("{line}");
     }
 
-    fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {
-        self.dial_rules.check_endpoint(endpoint)
-    }
-
-    fn loss_reason(&self, session: SessionId) -> Option<&str> {
-        let (lost, reason) = self.last_loss.as_ref()?;
-        (*lost == session).then_some(reason)
-    }
-
-    fn set_duplex(&mut self, session: SessionId) {
-        if let Some(connection) = self.of(session) {
-            connection.is_duplex = true;
-        }
-        self.continue_reading(session);
-    }
-
-    fn offer_move(&mut self, session: SessionId) -> bool {
-        self.begin_move(session)
-    }
-
-    fn exported_count(&self) -> usize {
-        self.served_count
-    }
-
-    fn set_authenticated(&mut self, session: SessionId) {
-        let Some(connection) = self.of(session) else {
-            return;
-        };
-        if std::mem::replace(&mut connection.authenticated, true) {
-            // A second login starts a new session at the broker, which has not received
-            // `Command::Hold`.
-            connection.delivery_paused = false;
-        } else {
-            self.places.logged_in(slot_of(session));
-        }
-    }
-
-    fn set_namespace(
-        &mut self,
-        session: SessionId,
-        namespace: NamespaceId,
-        connections_max: u64,
-    ) -> bool {
-        let Some(slot) = self.find(session) else {
-            return true;
-        };
-        let connection = &mut self.slots[slot.0 as usize].connection;
-        let assigned = &mut connection.as_mut().expect("it was found").namespace;
-        if assigned.is_none() && self.in_namespaces.enter(&namespace, connections_max) {
-            *assigned = Some(namespace);
-        }
-        *assigned == Some(namespace)
-    }
-
-    fn set_user(&mut self, session: SessionId, user: &Arc<str>, connections_max: u64) -> bool {
-        let Some(slot) = self.find(session) else {
-            return true;
-        };
-        let connection = &mut self.slots[slot.0 as usize].connection;
-        let connection = connection.as_mut().expect("it was found");
-        if connection.user.is_none() && self.of_users.enter(user, connections_max) {
-            connection.user = Some(Arc::clone(user));
-            self.predecessors.entered(connection.origin_as(user));
-        }
-        connection.user.is_some()
-    }
-
     fn awaits_predecessors(&mut self, login: &ArrivingLogin<'_>) -> bool {
         self.begin_login_wait(login)
     }
@@ -148,29 +73,6 @@ impl Connections for ConnectionTable {
     fn set_has_names(&mut self, session: SessionId) {
         if self.find(session).is_some() {
             self.predecessors.set_has_names(session);
-        }
-    }
-
-    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {
-        [
-            self.in_namespaces.count(&namespace),
-            self.of_users.count(user),
-        ]
-    }
-
-    fn set_client(&mut self, session: SessionId, user: &User, client: &str) {
-        let (now, Some(protocol), Some(slot)) =
-            (self.now, Protocol::of(session), self.find(session))
-        else {
-            return;
-        };
-        let slot_state = &mut self.slots[slot.0 as usize];
-        if let Some(connection) = &mut slot_state.connection
-            && connection.client.is_none()
-        {
-            let log = &self.client_log;
-            let known = log.connected(now, protocol, &connection.peer, user, client);
-            connection.client = Some(Box::new(known));
         }
     }
 
@@ -238,20 +140,6 @@ impl Connections for ConnectionTable {
         self.get(session)?.local_user.as_deref()
     }
 
-    fn expect_frame(&mut self, session: SessionId, bytes: usize) {
-        let Some(connection) = self.of(session) else {
-            return;
-        };
-        let was_expected = connection.expects_large_frame();
-        connection.expect_large_frame(bytes);
-        if !was_expected && connection.expects_large_frame() {
-            if self.large_frames.len() > 2 * self.places.len() {
-                self.forget_ended_large_frames();
-            }
-            self.large_frames.push_back(session);
-        }
-    }
-
     fn unsent(&self, session: SessionId) -> usize {
         let connection = self.get(session);
         connection.map_or(0, Connection::unsent_for_frontend)
@@ -312,6 +200,131 @@ impl Connections for ConnectionTable {
             self.held.end(session);
             self.resumed.push(session);
         }
+    }
+
+    fn as_core(&self) -> Option<&dyn CoreConnections> {
+        Some(self)
+    }
+
+    fn as_core_mut(&mut self) -> Option<&mut dyn CoreConnections> {
+        Some(self)
+    }
+}
+
+impl Logins for ConnectionTable {
+    fn pass_on(&mut self, session: SessionId, protocol: Protocol) -> bool {
+        self.passed_on.push((session, protocol));
+        true
+    }
+
+    fn offer_move(&mut self, session: SessionId) -> bool {
+        self.begin_move(session)
+    }
+
+    fn exported_count(&self) -> usize {
+        self.served_count
+    }
+
+    fn set_authenticated(&mut self, session: SessionId) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        if std::mem::replace(&mut connection.authenticated, true) {
+            // A second login starts a new session at the broker, which has not received
+            // `Command::Hold`.
+            connection.delivery_paused = false;
+        } else {
+            self.places.logged_in(slot_of(session));
+        }
+    }
+
+    fn set_namespace(
+        &mut self,
+        session: SessionId,
+        namespace: NamespaceId,
+        connections_max: u64,
+    ) -> bool {
+        let Some(slot) = self.find(session) else {
+            return true;
+        };
+        let connection = &mut self.slots[slot.0 as usize].connection;
+        let assigned = &mut connection.as_mut().expect("it was found").namespace;
+        if assigned.is_none() && self.in_namespaces.enter(&namespace, connections_max) {
+            *assigned = Some(namespace);
+        }
+        *assigned == Some(namespace)
+    }
+
+    fn set_user(&mut self, session: SessionId, user: &Arc<str>, connections_max: u64) -> bool {
+        let Some(slot) = self.find(session) else {
+            return true;
+        };
+        let connection = &mut self.slots[slot.0 as usize].connection;
+        let connection = connection.as_mut().expect("it was found");
+        if connection.user.is_none() && self.of_users.enter(user, connections_max) {
+            connection.user = Some(Arc::clone(user));
+            self.predecessors.entered(connection.origin_as(user));
+        }
+        connection.user.is_some()
+    }
+
+    fn connection_counts(&self, namespace: NamespaceId, user: &Arc<str>) -> [u64; 2] {
+        [
+            self.in_namespaces.count(&namespace),
+            self.of_users.count(user),
+        ]
+    }
+
+    fn set_client(&mut self, session: SessionId, user: &User, client: &str) {
+        let (now, Some(protocol), Some(slot)) =
+            (self.now, Protocol::of(session), self.find(session))
+        else {
+            return;
+        };
+        let slot_state = &mut self.slots[slot.0 as usize];
+        if let Some(connection) = &mut slot_state.connection
+            && connection.client.is_none()
+        {
+            let log = &self.client_log;
+            let known = log.connected(now, protocol, &connection.peer, user, client);
+            connection.client = Some(Box::new(known));
+        }
+    }
+
+    fn expect_frame(&mut self, session: SessionId, bytes: usize) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        let was_expected = connection.expects_large_frame();
+        connection.expect_large_frame(bytes);
+        if !was_expected && connection.expects_large_frame() {
+            if self.large_frames.len() > 2 * self.places.len() {
+                self.forget_ended_large_frames();
+            }
+            self.large_frames.push_back(session);
+        }
+    }
+
+    fn set_duplex(&mut self, session: SessionId) {
+        if let Some(connection) = self.of(session) {
+            connection.is_duplex = true;
+        }
+        self.continue_reading(session);
+    }
+}
+
+impl Dials for ConnectionTable {
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        self.order_dial(dialler, endpoint)
+    }
+
+    fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {
+        self.dial_rules.check_endpoint(endpoint)
+    }
+
+    fn loss_reason(&self, session: SessionId) -> Option<&str> {
+        let (lost, reason) = self.last_loss.as_ref()?;
+        (*lost == session).then_some(reason)
     }
 }
 

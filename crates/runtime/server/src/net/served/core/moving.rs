@@ -4,13 +4,11 @@
 //! lead, and ends with it. Below machine version 6, so does a client of a node that stores no entries, where the next
 //! change of the topology would end it.
 
-use std::borrow::Borrow;
 use std::time::Duration;
 
 use broker::id::SessionId;
 use broker::node::MACHINE_VERSION_SIXTH;
 use cluster::MemberNumber;
-use engine::BrokerEngine;
 use engine::clock::instant;
 use gateway::frontend::Connections;
 use gateway::served::WorkerReach;
@@ -97,8 +95,7 @@ pub(crate) trait Moving: TableOwner {
             return event_loop.connections.hosts.queue_at(&way);
         }
         let (seed, alarms) = (event_loop.seed(session)?, event_loop.alarms());
-        let engine: &BrokerEngine = event_loop.engine.borrow();
-        let (connections, node) = (&mut event_loop.connections, engine.node());
+        let (connections, node) = (&mut event_loop.connections, event_loop.engine.node());
         let limits = connections.limits().clone();
         if !connections.hosts.is_begun() {
             (connections.hosts).prepare(node.topology(), limits.outbox_bytes);

@@ -2,17 +2,15 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::command_batch::CommandBatch;
-use broker::id::{NamespaceId, SessionId};
+use broker::id::SessionId;
 use broker::map::IdMap;
 use broker::padded_bytes::PaddedBytes;
 use broker::shared_bytes::SharedBytes;
 use config::LimitsConfig;
 use engine::clock::instant;
-use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, TlsIdentity};
 use gateway::output_budget::OutputBudget;
@@ -28,9 +26,6 @@ use crate::net::socket::Readiness;
 use crate::net::spare_buffers::SpareBuffers;
 use crate::net::trunk::frame::CarriedId;
 use crate::net::workers::{Lease, WorkerPlace};
-
-const ONLY_AT_LOGIN: &str = "only the reactor has logins";
-const ONLY_FOR_BRIDGES: &str = "only the reactor dials";
 
 #[derive(Clone, Copy)]
 pub(crate) enum SocketEnd {
@@ -379,38 +374,9 @@ impl Connections for HostedClients {
         }
     }
 
-    fn dial(&mut self, _dialler: Dialler, _endpoint: &Endpoint) -> SessionId {
-        unreachable!("{ONLY_FOR_BRIDGES}")
-    }
-
-    fn check_dial(&self, _endpoint: &Endpoint) -> Result<(), DialFailure> {
-        unreachable!("{ONLY_FOR_BRIDGES}")
-    }
-
-    fn set_authenticated(&mut self, _session: SessionId) {
-        unreachable!("{ONLY_AT_LOGIN}")
-    }
-
-    /// The reactor has counted it at its login.
-    fn set_namespace(&mut self, _session: SessionId, _namespace: NamespaceId, _max: u64) -> bool {
-        true
-    }
-
-    fn set_user(&mut self, _session: SessionId, _user: &Arc<str>, _max: u64) -> bool {
-        true
-    }
-
-    fn connection_counts(&self, _namespace: NamespaceId, _user: &Arc<str>) -> [u64; 2] {
-        [0, 0]
-    }
-
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {
         let client = self.clients.get(&session);
         client.map_or(TlsIdentity::Plain, |it| it.connection.tls_identity())
-    }
-
-    fn expect_frame(&mut self, _session: SessionId, _bytes: usize) {
-        unreachable!("{ONLY_AT_LOGIN}")
     }
 
     fn set_end_reason(&mut self, session: SessionId, reason: &str) {
