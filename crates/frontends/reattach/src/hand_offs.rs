@@ -23,9 +23,12 @@ const UNREPORTED_BYTES_MAX: usize = 64 << 10;
 /// The copies and publishes in one frame.
 const SLICE_MAX: usize = 4096;
 
+/// With its record.
+type KeptCopy = (HandOffCopy, Arc<[u8]>);
+
 #[derive(Default)]
 pub(crate) struct HandOffStore {
-    copies: BTreeMap<(QueueId, Position), (HandOffCopy, Arc<[u8]>)>,
+    copies: BTreeMap<(QueueId, Position), KeptCopy>,
     last_position: Position,
     /// By publisher: its registration, and the numbers that it may still repeat.
     received: BTreeMap<ReactorId, (Index, BTreeSet<u64>)>,

@@ -564,7 +564,7 @@ impl ConnectionTable {
 mod tests {
     use broker::command_batch::CommandBatch;
     use gateway::event_loop::ConnectionBuffers;
-    use gateway::frontend::{CloseMode, Connections};
+    use gateway::frontend::{CloseMode, Connections, Logins};
 
     use super::*;
 

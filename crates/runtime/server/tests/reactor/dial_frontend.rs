@@ -71,10 +71,10 @@ impl DialFrontend {
         match Vec::from_iter(line.split(' '))[..] {
             ["DIAL", name, ref rest @ ..] => {
                 let dialler = Dialler::Frontend(Protocol::Amqp);
-                let session = cx.connections.dial(dialler, &endpoint(rest));
+                let session = cx.connections.core_mut().dial(dialler, &endpoint(rest));
                 assert!(self.names.insert(session, name.into()).is_none());
             }
-            ["CHECK", ref rest @ ..] => match cx.connections.check_dial(&endpoint(rest)) {
+            ["CHECK", ref rest @ ..] => match cx.connections.core().check_dial(&endpoint(rest)) {
                 Ok(()) => self.tell("ALLOWED", cx),
                 Err(failure) => self.tell(&failure.reason, cx),
             },
@@ -104,7 +104,7 @@ impl Frontend for DialFrontend {
         match self.names.get(&session) {
             Some(name) => self.tell(&format!("OPENED {name}"), cx),
             None => {
-                cx.connections.set_authenticated(session);
+                cx.connections.core_mut().set_authenticated(session);
                 self.client = Some(session);
             }
         }
@@ -128,7 +128,11 @@ impl Frontend for DialFrontend {
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         if let Some(name) = self.names.remove(&session) {
-            let reason = cx.connections.loss_reason(session).unwrap_or_default();
+            let reason = cx
+                .connections
+                .core()
+                .loss_reason(session)
+                .unwrap_or_default();
             self.tell(&format!("CLOSED {name} {reason}"), cx);
         }
     }

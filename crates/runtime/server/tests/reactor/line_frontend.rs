@@ -287,7 +287,7 @@ impl FrontendHooks for LineFrontend {}
 
 impl Frontend for LineFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        cx.connections.set_authenticated(session);
+        cx.connections.core_mut().set_authenticated(session);
         assert!(peer.local.port() != 0);
         let line = LineSession {
             peer: Some(peer),

@@ -47,7 +47,14 @@ impl PlantedFrontend {
     fn log_in(&self, session: SessionId, name: &str, cx: &mut Context<'_>) -> &'static [u8] {
         let credentials = Credentials::Verified { name };
         match cx.access.authenticate(&self.peer.unwrap(), credentials) {
-            Ok(_) if cx.connections.set_user(session, &Arc::from(name), u64::MAX) => b"OK\n",
+            Ok(_)
+                if cx
+                    .connections
+                    .core_mut()
+                    .set_user(session, &Arc::from(name), u64::MAX) =>
+            {
+                b"OK\n"
+            }
             Ok(_) | Err(_) => b"DENIED\n",
         }
     }

@@ -66,16 +66,16 @@ impl Frontend for LoginFrontend {
             }
             if rest.starts_with(b"LOGIN\n") {
                 self.authenticated.insert(session);
-                cx.connections.set_authenticated(session);
+                cx.connections.core_mut().set_authenticated(session);
                 cx.connections.out(session).extend_from_slice(b"OK\n");
                 consumed += 6;
             } else if rest.starts_with(b"LARGE") {
                 if rest.len() < LARGE_BYTES {
-                    cx.connections.expect_frame(session, LARGE_BYTES);
+                    cx.connections.core_mut().expect_frame(session, LARGE_BYTES);
                     return consumed;
                 }
                 self.authenticated.insert(session);
-                cx.connections.set_authenticated(session);
+                cx.connections.core_mut().set_authenticated(session);
                 cx.connections.out(session).extend_from_slice(b"OK\n");
                 consumed += LARGE_BYTES;
             } else if rest.starts_with(b"ASK\n") {

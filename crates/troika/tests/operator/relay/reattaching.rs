@@ -9,7 +9,7 @@ use amqp::client::{ack, bind, consume, declare, encoded, exchange, exclusive, ge
 use amqp::{ChannelNumber, FrameMax, Method, encode};
 use rustix::process::Signal;
 
-use super::client::{BLOCKED, DECLARED, GUEST, START, SteppingClient, encrypted, message};
+use super::client::{BLOCKED, DECLARED, GUEST, SteppingClient, encrypted, message};
 use super::connections;
 use super::nodes::{RelayingNodes, TIMEOUT};
 use crate::control::done;
@@ -224,13 +224,15 @@ fn a_pause_without_an_election_costs_no_client() {
         let mut client = SteppingClient::guest(nodes.at(follower, "amqp"));
         let queue = name_of(&client);
         client.call(exclusive(&queue), DECLARED);
-        // It has not logged in, so it ends as soon as the follower misses its leader.
         let mut relayed = SteppingClient::greet(dial(nodes.at(follower, "amqp")));
-        relayed.wait_for(START).unwrap();
+        assert_eq!(relayed.0.peek(&mut [0]).unwrap(), 1);
+        let losses = || nodes.log(follower).matches("has lost its leader").count();
+        let before = losses();
         let paused = [leader, 3 - leader - follower].map(|node| &nodes.processes[node]);
         paused.iter().for_each(|it| it.signal(Signal::STOP));
-        relayed.ends();
+        nodes.until("the follower misses its leader", || losses() > before);
         paused.iter().for_each(|it| it.signal(Signal::CONT));
+        relayed.log_in(GUEST, 0).unwrap();
         client.0.write_all(&message(&queue, b"x")).unwrap();
         client.call(get(&queue), GOT);
     });

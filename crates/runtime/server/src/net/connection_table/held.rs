@@ -158,7 +158,7 @@ mod tests {
 
     use broker::command_batch::CommandBatch;
     use broker::id::NamespaceId;
-    use gateway::frontend::{Peer, Protocol};
+    use gateway::frontend::{Logins, Peer, Protocol};
     use mio::{Interest, Poll, Token};
 
     use super::*;

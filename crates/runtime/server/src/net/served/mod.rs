@@ -32,7 +32,7 @@
 //! Invariants:
 //! - The report of a closed connection follows its last command.
 //! - A host has a change of the topology before any client gets an answer that depends on it.
-//! - What is on its way to a host counts as unsent output, so these connections are paused and rationed like all others.
+//! - What is on its way to a host counts as unsent output, so its clients are paused and rationed like all others.
 
 pub(crate) mod core;
 pub(crate) mod host;

@@ -3,7 +3,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Instant;
 
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{Connections, Protocol};
+use gateway::frontend::{Connections, Logins, Protocol};
 use mio::{Interest, Poll, Token};
 
 use super::*;
