@@ -286,3 +286,29 @@ mod tests {
         assert_eq!(bytes_of_row("MemTotal: many", "MemTotal:"), None);
     }
 }
+
+#[cfg(test)]
+mod socket_tests {
+    use std::io::Write;
+    use std::net::{TcpListener, TcpStream};
+    use std::os::fd::AsFd;
+
+    use socket2::SockRef;
+
+    #[test]
+    fn the_socket_of_a_client_that_does_not_read_takes_little() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let _client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut socket, _) = listener.accept().unwrap();
+        crate::current().limit_unsent_bytes(socket.as_fd(), 300 << 10);
+        crate::current().fix_receive_buffer(socket.as_fd(), 300 << 10);
+        socket.set_nonblocking(true).unwrap();
+        let written = std::iter::from_fn(|| socket.write(&[0; 16 << 10]).ok());
+        // The client's own buffer has a part of that.
+        assert!(written.sum::<usize>() < 1 << 20);
+        assert_eq!(
+            SockRef::from(&socket).recv_buffer_size().unwrap(),
+            300 << 10
+        );
+    }
+}

@@ -32,28 +32,3 @@ pub(crate) fn bound(socket: BorrowedFd<'_>, memory_bytes: u64) {
         system.fix_receive_buffer(socket, part.max(RECEIVED_BYTES_MIN) as u32);
     }
 }
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use std::io::Write;
-    use std::net::{TcpListener, TcpStream};
-    use std::os::fd::AsFd;
-
-    use socket2::SockRef;
-
-    #[test]
-    fn the_socket_of_a_client_that_does_not_read_takes_little() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let _client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (mut socket, _) = listener.accept().unwrap();
-        super::bound(socket.as_fd(), 300 << 20);
-        socket.set_nonblocking(true).unwrap();
-        let written = std::iter::from_fn(|| socket.write(&[0; 16 << 10]).ok());
-        // The client's own buffer has a part of that.
-        assert!(written.sum::<usize>() < 1 << 20);
-        assert_eq!(
-            SockRef::from(&socket).recv_buffer_size().unwrap(),
-            300 << 10
-        );
-    }
-}
