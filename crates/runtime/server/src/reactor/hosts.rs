@@ -28,8 +28,16 @@ pub(super) struct Reattachment {
     has_registered: Arc<AtomicBool>,
 }
 
+/// Members of different releases compare it. So a key that 0.5.0 lacks counts only if it is not at its default.
 fn digest(config: &ServerConfig) -> u64 {
+    const LATER_DEFAULTS: [&str; 4] = [
+        "anonymous_login_password: None, ",
+        "sasl_optional: false, ",
+        "bare_names_like_rabbitmq: None, ",
+        "default_consumer_prefetch: 0, ",
+    ];
     let text = format!("{:?} {:?}", config.amqp, config.interceptors);
+    let text = (LATER_DEFAULTS.iter()).fold(text, |text, it| text.replace(it, ""));
     let first = Sha256::digest(text).first_chunk().copied();
     u64::from_le_bytes(first.expect("a digest is longer"))
 }
@@ -160,5 +168,19 @@ impl Reactor {
     pub(super) fn served_connections(&self) -> usize {
         let reattaching = (self.cluster.as_ref()).map_or(0, |it| it.relays.counters.served());
         reattaching + self.event_loop.connections.hosts.queued_sessions()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_settings_have_the_digest_of_earlier_releases() {
+        let mut config = ServerConfig::default();
+        let usual = 16_523_201_874_185_363_998;
+        assert_eq!(digest(&config), usual, "a new key must be left out");
+        config.amqp.default_consumer_prefetch = 10;
+        assert_ne!(digest(&config), usual);
     }
 }
