@@ -52,7 +52,8 @@ section! {
         /// The nodes elect a new leader when the present one has been silent this long.
         election_timeout_ms: u32 = 1500, range(50..=60_000), unit("milliseconds");
         /// A node keeps its clients for this long [without contact](../operate/failover.md#a-short-absence) to a
-        /// leader, and the leader keeps their messages. All nodes need the same value.
+        /// leader, and the leader keeps their messages. All nodes need the same value. At least two election timeouts
+        /// apply.
         absence_timeout_ms: Option<u32>, range(100..=600_000), unit("milliseconds"), unset("8 election timeouts");
         /// The node listens for the other nodes at this address, by default with the port of `cluster.advertise`.
         listen: Option<ClusterListenAddress>, unset("all addresses");
