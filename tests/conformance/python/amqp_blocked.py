@@ -8,10 +8,15 @@ from scenario import run
 
 
 def publishers_are_blocked_until_consumers_have_drained(s):
-    queue = s.name("blocked")
+    queue = "stomp-subscription-" + s.name("blocked")
     if "follower" in s.args:
-        # A cluster logs the queues that a worker declares, so their messages would not fill the memory.
-        s.request(f"/queues/%2F/{queue}", "PUT", {"durable": False, "auto_delete": True}).close()
+        # The messages of a logged queue would not fill the memory. A cluster logs an auto-delete queue unless it has
+        # this prefix, and a connection declares it that ends with its leader, as one with a limit of channels does.
+        limit = "/user-limits/guest/max-channels"
+        s.request(limit, "PUT", {"value": 100}).close()
+        with s.open() as declaring:
+            declaring.channel().queue_declare(queue, durable=False, auto_delete=True)
+        s.request(limit, "DELETE").close()
     hog = Hog(s, queue, auto_delete=True)
     hog.fill()
     publisher, told = hog.connection, hog.told
