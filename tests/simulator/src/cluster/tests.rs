@@ -130,7 +130,7 @@ fn random_scenarios_with_damaged_ends() {
         2 * DAMAGING_SEEDS_FROM,
         ["confirmed", "damaged end of a log"],
     );
-    run_all(first..first + 6, &expected, "cluster", |seed| {
+    run_all(first..first + 18, &expected, "cluster", |seed| {
         let layout = [ALL_DATA, ALL_DATA, WITH_WITNESS][seed as usize % 3];
         run_with(layout, seed, InjectedBug::NoBug)
     });

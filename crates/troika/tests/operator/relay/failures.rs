@@ -1,7 +1,7 @@
 //! Relayed clients while nodes fall silent, are drained, or stop.
 
 use std::io::{Read, Write};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use amqp::client::{consume, declare, exclusive};
 use amqp::{Method, TableRef};
@@ -120,7 +120,8 @@ fn a_keep_alive_does_not_expire_while_its_ping_waits_at_a_follower() {
         assert_eq!(answer, *b"\x20\x02\x00\x00");
         nodes.processes[follower].signal(Signal::STOP);
         let pinged = device.write_all(b"\xc0\x00");
-        std::thread::sleep(STALL);
+        let began = Instant::now();
+        nodes.until("the stall is over", || began.elapsed() >= STALL);
         nodes.processes[follower].signal(Signal::CONT);
         pinged.unwrap();
         // It gets its PINGRESP. Then it is silent itself, and is closed.
