@@ -27,6 +27,7 @@ mod cleaning;
 pub mod clock;
 mod conversions;
 mod damage;
+pub mod damage_report;
 mod disk_shortage;
 mod error;
 mod eviction;
