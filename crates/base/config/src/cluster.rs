@@ -221,6 +221,13 @@ impl ClusterConfig {
                  cluster, but not found it"
             ));
         }
+        let absence = self.absence_timeout().as_millis();
+        if let Some(chosen) = (self.absence_timeout_ms).filter(|it| u128::from(*it) < absence) {
+            warnings.push(format!(
+                "cluster.absence_timeout_ms is {chosen}, but {absence} applies: an election takes twice \
+                 cluster.election_timeout_ms"
+            ));
+        }
         let has_clients = self.role != ConfiguredRole::Witness;
         if has_clients && !own.host.is_loopback() && listeners.exposed().next().is_none() {
             let text = "clients on other machines cannot reach this node of the cluster: see listeners.bind";
@@ -375,6 +382,15 @@ mod tests {
 
     fn cluster(changes: &[(&str, &str)]) -> ClusterConfig {
         parse(changes).unwrap().cluster.unwrap()
+    }
+
+    #[test]
+    fn a_raised_absence_timeout_is_named() {
+        for (chosen, is_raised) in [("2999", true), ("3000", false)] {
+            let config = parse(&[("cluster.absence_timeout_ms", chosen)]).unwrap();
+            let mut warnings = config.warnings.iter();
+            assert_eq!(warnings.any(|it| it.contains("3000 applies")), is_raised);
+        }
     }
 
     #[test]
