@@ -218,7 +218,10 @@ fn change_command(
         }
         Command::Change { change, .. } if omitted == Omission::AbandonedQueuesAreDeleted => {
             // Then the log does not know it as a temporary queue. Its last consumer still deletes it.
-            if let TopologyChange::DeclareQueue(spec) = &mut **change {
+            // Only the queue of a subscriber, whose name ends with its number, is left by its last consumer.
+            if let TopologyChange::DeclareQueue(spec) = &mut **change
+                && spec.name.matches('-').count() == 1
+            {
                 spec.durability = broker::id::Durability::Durable;
             }
         }
