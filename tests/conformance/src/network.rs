@@ -118,6 +118,24 @@ impl BridgedNetwork {
         ))
     }
 
+    /// From now on, the connections that a machine has dialled to this port lose its packets. New ones work.
+    pub fn forget_connections(&self, machine: usize, port: u16) -> Result<(), String> {
+        let machine = &self.machines[&machine];
+        let table = fs::read_to_string(format!("/proc/{}/net/tcp", machine.id()));
+        let (table, remote_end) = (table.map_err(|it| it.to_string())?, format!(":{port:04X}"));
+        let own_port = |line: &str| match line.split_whitespace().take(4).collect::<Vec<_>>()[..] {
+            [_, local, remote, ESTABLISHED] if remote.ends_with(&remote_end) => {
+                u16::from_str_radix(local.split_once(':')?.1, 16).ok()
+            }
+            _ => None,
+        };
+        let ports = BTreeSet::from_iter(table.lines().filter_map(own_port));
+        if ports.is_empty() {
+            return Err(format!("it has no connection to the port {port}"));
+        }
+        (ports.iter()).try_for_each(|it| machine.ip(&format!("rule add sport {it} blackhole")))
+    }
+
     /// Delays all packets of a machine, and loses some. Checks from another machine that they come, and not sooner.
     pub fn slow_down(&mut self, machine: usize, observer: usize) -> Result<(), String> {
         let link = SlowLink::new(self.bridge.clone(), machine)?;

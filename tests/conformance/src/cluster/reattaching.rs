@@ -42,6 +42,10 @@ pub const SCENARIOS: &[ClusterCase] = &[
         clients: CLIENTS,
         ..ClusterCase::new("keeps AMQP connections at a full disk", full_disk)
     },
+    ClusterCase {
+        clients: CLIENTS,
+        ..ClusterCase::new("keeps AMQP connections when links die", dead_links)
+    },
 ];
 
 struct Clients {
@@ -49,6 +53,12 @@ struct Clients {
 }
 
 impl Clients {
+    fn of(cluster: &mut TestCluster) -> Result<Clients, String> {
+        let programs = CLIENTS.iter().map(|it| DrivenProgram::start(cluster, it));
+        let programs = programs.collect::<Result<_, _>>()?;
+        Ok(Clients { programs })
+    }
+
     fn tell(&mut self, cluster: &TestCluster, line: &str) -> Result<Vec<String>, String> {
         let programs = self.programs.iter_mut();
         programs.map(|it| it.step(cluster, line)).collect()
@@ -107,10 +117,7 @@ fn rounds(trial: &mut ClusterTrial, timeout: Duration, count: u32) -> Result<Str
     set_timeout(&trial.cluster, timeout)?;
     trial.found()?;
     let cluster = &mut trial.cluster;
-    let programs = CLIENTS.iter().map(|it| DrivenProgram::start(cluster, it));
-    let mut clients = Clients {
-        programs: programs.collect::<Result<_, _>>()?,
-    };
+    let mut clients = Clients::of(cluster)?;
     for node in NODES {
         clients.start_at(cluster, node)?;
     }
@@ -160,10 +167,7 @@ fn full_disk(trial: &mut ClusterTrial) -> Result<String, String> {
     cluster.wait_until_whole()?;
     let [full, next] = others(cluster.wait_for_leader()?);
     fill_follower(cluster, full)?;
-    let programs = CLIENTS.iter().map(|it| DrivenProgram::start(cluster, it));
-    let mut clients = Clients {
-        programs: programs.collect::<Result<_, _>>()?,
-    };
+    let mut clients = Clients::of(cluster)?;
     for node in NODES {
         clients.tell(cluster, &format!("start {}", cluster.nodes[node].host))?;
     }
@@ -178,6 +182,35 @@ fn full_disk(trial: &mut ClusterTrial) -> Result<String, String> {
     clients.pause(cluster)?;
     clients.tell(cluster, "finish")?;
     Ok(format!(", confirms waited {pause} at the handover"))
+}
+
+/// A follower loses its network for a while. Later, only its existing links die, as behind a firewall.
+fn dead_links(trial: &mut ClusterTrial) -> Result<String, String> {
+    let timeout = Duration::from_secs(3);
+    set_timeout(&trial.cluster, timeout)?;
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    let mut clients = Clients::of(cluster)?;
+    for node in NODES {
+        clients.start_at(cluster, node)?;
+    }
+    clients.pause(cluster)?;
+    let before = cluster.wait("all clients are listed", listed_ids)?;
+    let [follower, _] = others(cluster.wait_for_leader()?);
+    cluster.separate(follower, &others(follower))?;
+    thread::sleep(2 * timeout);
+    cluster.network.heal()?;
+    let gap = shown_times(&[clients.pause(cluster)?]);
+    cluster.wait_until_whole()?;
+    cluster.network.forget_connections(follower, 25672)?;
+    let after = cluster.wait("all clients are listed again", listed_ids)?;
+    expect(before == after, "a connection has another id")?;
+    let loss = shown_times(&[clients.pause(cluster)?]);
+    clients.tell(cluster, "finish")?;
+    Ok(format!(
+        ", confirms waited {gap} at a gap of {:?}, and {loss} for new links",
+        2 * timeout
+    ))
 }
 
 fn restart(cluster: &mut TestCluster, clients: &mut Clients, node: usize) -> Result<(), String> {

@@ -95,3 +95,64 @@ fn a_short_absence_of_a_follower_closes_nobody() {
         Ok(())
     });
 }
+
+#[test]
+fn a_trunk_goes_on_over_a_new_link_if_its_own_is_silent() {
+    in_all_shapes(|it, leader| {
+        let follower = (leader + 1) % MEMBERS;
+        (it.members[follower].buffer_bytes, it.cluster.tick_ms_max) = (4 << 10, 5);
+        it.connect_everywhere(ClientRole::Subscriber(Subscription::Exclusive), 1)?;
+        it.connect_everywhere(ClientRole::Publisher { has_confirms: true }, 1)?;
+        // It comes back too late, it never does, and the new link dies, too.
+        for lengths in [&[2 * T][..], &[1_000 * T], &[3 * T; 3]] {
+            it.is_calm = false;
+            it.run_for(T / 2)?;
+            for length in lengths {
+                it.stall_trunks(follower, *length);
+                it.run_for(T / 4)?;
+                it.is_calm = true;
+                let links = it.wires.len();
+                it.run_until("a link", |it| (it.wires.len() <= links).then(String::new))?;
+            }
+            let began = it.cluster.time;
+            let new = it
+                .connect_to(follower, ClientRole::Founder)
+                .expect("it is steady");
+            it.run_until("a client", |it| it.clients[new].unfinished())?;
+            assert!(it.cluster.time < began + 3 * T, "new clients have waited");
+            it.calm()?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_connection_ends_while_a_new_lead_waits_for_a_worker() {
+    let played = ServedScenario::new(ALL_DATA, 0, None).and_then(|it| {
+        it.play_steadily(|it, leader, _| {
+            let role = ClientRole::Subscriber(Subscription::Exclusive);
+            it.connect_everywhere(role, 1)?;
+            it.may_close_any = true;
+            let [one, other] = [1, 2].map(|it| (leader + it) % MEMBERS);
+            for (from, to) in [(one, other), (other, one)] {
+                it.cluster.network.0[from][to].cut_until = it.cluster.time + T;
+            }
+            assert!(it.begin_handover(leader));
+            let next = |it: &ServedScenario| {
+                (0..MEMBERS).find(|at| *at != leader && it.members[*at].lead.is_some())
+            };
+            it.run_until("a lead", |it| next(it).is_none().then(String::new))?;
+            let next = next(it).expect("awaited");
+            let known = |it: &mut ServedScenario| {
+                let node = it.members[next].node.as_mut().expect("it leads");
+                assert!(node.core().is_none_or(|it| !it.is_open()), "it has opened");
+                node.connections().len()
+            };
+            it.run_for(T / 16)?;
+            let before = known(it);
+            it.break_trunks(leader, false);
+            it.run_until("an end", |it| (known(it) >= before).then(String::new))
+        })
+    });
+    played.unwrap_or_else(|failure| panic!("{failure}"));
+}

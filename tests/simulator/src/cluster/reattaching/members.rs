@@ -233,7 +233,8 @@ impl ServedScenario {
         let to = (self.numbers.iter()).position(|it| it.is_some_and(|it| it.0 == leader))?;
         let own = self.cluster.machines[at].replica()?.number().0;
         if self.answers(to, at) && self.with_node(to, |it| it.takes_relays())? {
-            let (wire, [at_worker, at_core]) = SimWire::new(at, to, self.members[at].buffer_bytes);
+            let (bytes, is_tampered) = (self.members[at].buffer_bytes, self.omitted.is_some());
+            let (wire, [at_worker, at_core]) = SimWire::new((at, to), bytes, is_tampered);
             self.wires.push(wire);
             self.with_node(to, |it| it.add_member_trunk(own, at_core));
             self.with_node(at, |it| it.add_leader_trunk(worker, at_worker));

@@ -225,7 +225,7 @@ impl ServedScenario {
         Ok(())
     }
 
-    fn begin_handover(&mut self, leader: usize) -> bool {
+    pub(super) fn begin_handover(&mut self, leader: usize) -> bool {
         let engine = self.cluster.machines[leader].engine_mut();
         let begun = engine.and_then(|it| it.with_replica(|it, _| it.hand_over(None)));
         begun.is_some_and(|it| it.is_ok())
@@ -259,6 +259,7 @@ impl ServedScenario {
                 cluster.counters.count("power failure of all");
                 (0..MEMBERS).for_each(|at| cluster.crash_machine(at));
             }
+            8 if other < at => self.stall_trunks(at, until - self.cluster.time),
             8 => self.break_trunks(at, false),
             9 => _ = self.begin_handover(leader),
             _ => return self.elect_twice(leader),

@@ -11,6 +11,8 @@ use super::ServedScenario;
 pub(super) struct SimWire {
     to_core: WireWay,
     to_worker: WireWay,
+    /// Nothing arrives before, while newer wires work.
+    stalled_until: Duration,
 }
 
 struct WireWay {
@@ -19,6 +21,8 @@ struct WireWay {
     source: SocketPeer,
     sink: SocketPeer,
     tap: TrunkTap,
+    /// Otherwise, the tap only looks.
+    is_tampered: bool,
     /// With their times of arrival.
     bytes: VecDeque<(Duration, Vec<u8>)>,
     /// No further bytes of the source will arrive.
@@ -28,7 +32,11 @@ struct WireWay {
 
 impl SimWire {
     /// Returns it with the sockets of the worker and of the core.
-    pub fn new(worker: usize, core: usize, buffer_bytes: usize) -> (SimWire, [MemorySocket; 2]) {
+    pub fn new(
+        (worker, core): (usize, usize),
+        buffer_bytes: usize,
+        is_tampered: bool,
+    ) -> (SimWire, [MemorySocket; 2]) {
         let [(at_worker, one), (at_core, other)] = [buffer_bytes; 2].map(MemorySocket::new);
         let way = |from, to, source: &SocketPeer, sink: &SocketPeer| WireWay {
             from,
@@ -36,6 +44,7 @@ impl SimWire {
             source: source.clone(),
             sink: sink.clone(),
             tap: TrunkTap::default(),
+            is_tampered,
             bytes: VecDeque::new(),
             is_broken: false,
             is_over: false,
@@ -43,6 +52,7 @@ impl SimWire {
         let wire = SimWire {
             to_core: way(worker, core, &one, &other),
             to_worker: way(core, worker, &other, &one),
+            stalled_until: Duration::ZERO,
         };
         (wire, [at_worker, at_core])
     }
@@ -59,7 +69,9 @@ impl WireWay {
     /// Takes nothing while the receiver's buffer is full.
     fn take(&mut self, time: Duration, arrival: Duration, change: impl FnMut(Vec<u8>) -> Vec<u8>) {
         if !self.is_broken && self.bytes.front().is_none_or(|(at, _)| *at >= time) {
-            let bytes = self.tap.pass(&self.source.receive(usize::MAX), change);
+            let sent = self.source.receive(usize::MAX);
+            let changed = self.tap.pass(&sent, change);
+            let bytes = if self.is_tampered { changed } else { sent };
             self.bytes
                 .extend((!bytes.is_empty()).then_some((arrival, bytes)));
             self.is_broken = self.source.is_ended();
@@ -99,6 +111,13 @@ impl ServedScenario {
         }
     }
 
+    /// The present links of a machine's workers lose all packets for this long.
+    pub(super) fn stall_trunks(&mut self, at: usize, length: Duration) {
+        for wire in self.wires.iter_mut().filter(|it| it.to_core.from == at) {
+            wire.stalled_until = self.cluster.time + length;
+        }
+    }
+
     pub(super) fn run_wires(&mut self) {
         let (time, omitted) = (self.cluster.time, self.omitted);
         let mut wires = std::mem::take(&mut self.wires);
@@ -115,7 +134,7 @@ impl ServedScenario {
                 tampering.toward_worker(it, omitted)
             });
             for way in [&mut wire.to_core, &mut wire.to_worker] {
-                if self.is_passable(way.from, way.to) {
+                if self.is_passable(way.from, way.to) && time >= wire.stalled_until {
                     way.deliver(time);
                 }
             }

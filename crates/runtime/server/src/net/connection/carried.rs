@@ -364,6 +364,7 @@ impl Connection {
                 (self.peer_closed, self.read_paused) = (true, false);
             }
             TrunkFrame::KeepAlive
+            | TrunkFrame::Link(_)
             | TrunkFrame::Open(_)
             | TrunkFrame::Accepted
             | TrunkFrame::Refused(_)

@@ -6,6 +6,8 @@
 //! written  bytes: u64
 //! check    question: u64
 //! checked  question: u64 | input: u8, where 0 is idle, 1 unread and 2 closed
+//! receipt  bytes: u64
+//! resume   link: u64 | bytes: u64
 //! ```
 
 use std::borrow::Cow;
@@ -35,6 +37,7 @@ pub enum TrunkFrame<'a> {
     LastPart(Cow<'a, [u8]>),
     /// Bytes before those.
     Part(Cow<'a, [u8]>),
+    Link(LinkFrame),
 
     // To the reactor.
     /// A member offers a client, with its [header](crate::nodes::relay::header).
@@ -74,6 +77,19 @@ pub enum TrunkFrame<'a> {
     CheckInput(u64),
 }
 
+/// With these, a trunk [outlasts its link](super::progress). The name of the trunk takes the place of the connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LinkFrame {
+    Name,
+    /// The sender has received so many bytes in all.
+    Receipt(u64),
+    /// The first frame of a later link. A worker numbers these links.
+    Resume {
+        link: u64,
+        received: u64,
+    },
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("a frame of a trunk is damaged: {0}")]
 pub struct DamagedTrunkFrame(pub(crate) &'static str);
@@ -83,7 +99,7 @@ pub(crate) const UNEXPECTED: DamagedTrunkFrame = DamagedTrunkFrame("it is not ex
 impl<'a> TrunkFrame<'a> {
     /// A text is cut to the largest payload. Data must fit.
     pub fn encode(&self, id: CarriedId, out: &mut Vec<u8>) {
-        let mut numbers = [0; 9];
+        let mut numbers = [0; 16];
         let (kind, payload): (u8, &[u8]) = match self {
             TrunkFrame::Data(bytes) => (1, bytes),
             TrunkFrame::HalfClose => (2, &[]),
@@ -103,7 +119,7 @@ impl<'a> TrunkFrame<'a> {
             TrunkFrame::Credit { bytes, may_borrow } => {
                 numbers[..8].copy_from_slice(&bytes.to_le_bytes());
                 numbers[8] = (*may_borrow).into();
-                (13, &numbers)
+                (13, &numbers[..9])
             }
             TrunkFrame::Flush => (14, &[]),
             TrunkFrame::Probe => (15, &[]),
@@ -117,7 +133,17 @@ impl<'a> TrunkFrame<'a> {
             TrunkFrame::InputChecked { question, input } => {
                 numbers[..8].copy_from_slice(&question.to_le_bytes());
                 numbers[8] = *input as u8;
-                (31, &numbers)
+                (31, &numbers[..9])
+            }
+            TrunkFrame::Link(LinkFrame::Name) => (32, &[]),
+            TrunkFrame::Link(LinkFrame::Receipt(bytes)) => {
+                numbers[..8].copy_from_slice(&bytes.to_le_bytes());
+                (33, &numbers[..8])
+            }
+            TrunkFrame::Link(LinkFrame::Resume { link, received }) => {
+                numbers[..8].copy_from_slice(&link.to_le_bytes());
+                numbers[8..].copy_from_slice(&received.to_le_bytes());
+                (34, &numbers)
             }
         };
         debug_assert!(payload.len() <= PART_BYTES);
@@ -171,6 +197,16 @@ impl<'a> TrunkFrame<'a> {
                 input: [SocketInput::Idle, SocketInput::Unread, SocketInput::Closed]
                     [usize::from(*input)],
             },
+            (32, [], _) => TrunkFrame::Link(LinkFrame::Name),
+            (33, _, Some((bytes, []))) => {
+                TrunkFrame::Link(LinkFrame::Receipt(u64::from_le_bytes(*bytes)))
+            }
+            (34, _, Some((link, rest))) if let Ok(received) = rest.try_into() => {
+                TrunkFrame::Link(LinkFrame::Resume {
+                    link: u64::from_le_bytes(*link),
+                    received: u64::from_le_bytes(received),
+                })
+            }
             _ => return Err(DamagedTrunkFrame("its kind or its length is unknown")),
         };
         *input = rest;
@@ -201,6 +237,7 @@ impl<'a> TrunkFrame<'a> {
             }
             TrunkFrame::LastPart(bytes) => TrunkFrame::LastPart(bytes.into_owned().into()),
             TrunkFrame::Part(bytes) => TrunkFrame::Part(bytes.into_owned().into()),
+            TrunkFrame::Link(frame) => TrunkFrame::Link(frame),
         }
     }
 

@@ -8,7 +8,8 @@ use links::RelayLink;
 use mio::Token;
 
 use super::BATCH_BYTES_MAX;
-use super::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame};
+use super::frame::{CarriedId, DamagedTrunkFrame, LinkFrame, TrunkFrame, UNEXPECTED};
+use super::progress::{TrunkName, TrunkProgress};
 use crate::net::connection::READ_BYTES;
 use crate::net::socket::{Readiness, Socket, Watcher};
 use crate::net::tls::stream::{TlsRead, TlsStream};
@@ -31,6 +32,13 @@ pub(crate) struct TrunkLink {
     heard_at: Instant,
     is_silent: bool,
     next_excuse: Instant,
+    progress: TrunkProgress,
+    /// 0 for the first link of its trunk.
+    number: u64,
+    /// It is written before the next batch: `resume`, and what the last link has lost.
+    repeated: Vec<u8>,
+    /// The worker waits for the leader's `resume`. Until then the leader may use these, and must not see them end.
+    earlier_links: Vec<Socket>,
 }
 
 /// Why a trunk ends.
@@ -64,6 +72,10 @@ impl TrunkLink {
             heard_at: instant(),
             is_silent: false,
             next_excuse: instant(),
+            progress: TrunkProgress::default(),
+            number: 0,
+            repeated: Vec::new(),
+            earlier_links: Vec::new(),
         }
     }
 
@@ -71,9 +83,47 @@ impl TrunkLink {
         self.socket.watch(watcher, token)
     }
 
-    /// True once for each silence of this length.
+    /// At the worker: asks the leader to go on over a new link, which must be watched.
+    pub fn move_to(&mut self, new: TrunkLink, name: TrunkName, watcher: Watcher<'_>) {
+        let mut old = std::mem::replace(self, new);
+        old.socket.leave_poll(watcher);
+        old.earlier_links.push(old.socket);
+        (self.earlier_links, self.heard_at) = (old.earlier_links, old.heard_at);
+        self.resume(name, old.number + 1, old.progress);
+    }
+
+    /// At the leader: goes on where `old` has ended, as the first frame of this link has asked.
+    pub fn succeed(
+        &mut self,
+        old: TrunkLink,
+        (name, number): (TrunkName, u64),
+        received: u64,
+    ) -> Result<(), DamagedTrunkFrame> {
+        self.resume(name, number, old.progress);
+        self.progress.repeat(received, &mut self.repeated)
+    }
+
+    fn resume(&mut self, name: TrunkName, link: u64, progress: TrunkProgress) {
+        let received = progress.received();
+        TrunkFrame::Link(LinkFrame::Resume { link, received }).encode(name, &mut self.repeated);
+        (self.number, self.progress) = (link, progress);
+    }
+
+    pub fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub fn heard_at(&self) -> Instant {
+        self.heard_at
+    }
+
+    pub fn has_received(&self) -> bool {
+        self.progress.received() > 0
+    }
+
+    /// True once for each silence of this length that follows a frame.
     pub fn has_fallen_silent(&mut self, length: Duration) -> bool {
-        let is_silent = instant() >= self.heard_at + length;
+        let is_silent = self.has_received() && instant() >= self.heard_at + length;
         !std::mem::replace(&mut self.is_silent, is_silent) && is_silent
     }
 
@@ -98,7 +148,12 @@ impl TrunkLink {
     }
 
     pub fn is_writable(&self) -> bool {
-        self.writable
+        self.writable && self.earlier_links.is_empty()
+    }
+
+    /// Whether it has something to write even without a batch.
+    pub fn has_own_output(&self) -> bool {
+        !self.repeated.is_empty() || self.progress.owes_receipt()
     }
 
     /// The next read looks for bytes whose event has not been seen yet.
@@ -143,8 +198,10 @@ impl TrunkLink {
             };
             (self.readable, self.heard_at) = (read.has_more || self.is_ending, now);
             let mut bytes = &scratch[..front + read.plaintext];
-            while let Some((id, frame)) = TrunkFrame::decode(&mut bytes)? {
-                take(id, frame)?;
+            while let (before, Some((id, frame))) = (bytes.len(), TrunkFrame::decode(&mut bytes)?) {
+                if self.follow(id, &frame, before - bytes.len())? {
+                    take(id, frame)?;
+                }
             }
             self.unread.clear();
             self.unread.extend_from_slice(bytes);
@@ -155,26 +212,66 @@ impl TrunkLink {
         }
     }
 
+    /// Counts a frame of so many bytes. Returns whether it concerns the owner of the link.
+    fn follow(
+        &mut self,
+        id: CarriedId,
+        frame: &TrunkFrame<'_>,
+        bytes: usize,
+    ) -> Result<bool, DamagedTrunkFrame> {
+        match (frame, self.earlier_links.is_empty()) {
+            (TrunkFrame::Link(LinkFrame::Resume { received, .. }), false) => {
+                self.earlier_links.clear();
+                let repeated = self.progress.repeat(*received, &mut self.repeated);
+                repeated.map(|()| false)
+            }
+            (_, false) => Err(UNEXPECTED),
+            (TrunkFrame::Link(LinkFrame::Resume { .. }), true) => Ok(true),
+            (TrunkFrame::Link(LinkFrame::Receipt(received)), true) => {
+                self.progress.add_received(id, frame, bytes);
+                self.progress.take_receipt(*received).map(|_| false)
+            }
+            (_, true) => {
+                self.progress.add_received(id, frame, bytes);
+                Ok(true)
+            }
+        }
+    }
+
     /// Removes from `out` what the socket takes. After a failure, a read finds the end behind what has arrived.
     pub fn write(&mut self, out: &mut Vec<u8>) {
-        if !self.writable || out.is_empty() && !self.tls.as_ref().is_some_and(TlsStream::has_unsent)
-        {
-            return;
-        }
-        let written = match &mut self.tls {
-            Some(tls) => tls.write(&mut self.socket, out),
-            None => self.socket.write(out),
-        };
-        match written {
-            Ok(written) => {
-                out.drain(..written);
-                self.writable = out.is_empty();
+        self.progress.add_receipt(out);
+        if !self.repeated.is_empty() {
+            let mut repeated = std::mem::take(&mut self.repeated);
+            repeated.drain(..self.write_some(&repeated));
+            if !repeated.is_empty() {
+                self.repeated = repeated;
             }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => self.writable = false,
-            Err(_) => (self.writable, self.readable, self.is_ending) = (false, true, true),
+        }
+        if self.is_writable() {
+            let written = self.write_some(out);
+            self.progress.add_written(&out[..written]);
+            out.drain(..written);
         }
         if out.is_empty() {
             out.shrink_to(2 * BATCH_BYTES_MAX);
         }
+    }
+
+    /// It stays writable only if the socket has taken everything.
+    fn write_some(&mut self, bytes: &[u8]) -> usize {
+        let is_idle = bytes.is_empty() && !self.tls.as_ref().is_some_and(TlsStream::has_unsent);
+        if !self.writable || is_idle {
+            return 0;
+        }
+        let written = match &mut self.tls {
+            Some(tls) => tls.write(&mut self.socket, bytes),
+            None => self.socket.write(bytes),
+        };
+        self.writable = written.as_ref().is_ok_and(|it| *it == bytes.len());
+        if (written.as_ref()).is_err_and(|it| it.kind() != ErrorKind::WouldBlock) {
+            (self.readable, self.is_ending) = (true, true);
+        }
+        written.unwrap_or(0)
     }
 }

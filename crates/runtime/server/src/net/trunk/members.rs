@@ -8,6 +8,7 @@ use mio::Token;
 
 use super::end::{TrunkBatch, TrunkEnd};
 use super::link::TrunkLink;
+use super::progress::TrunkName;
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::socket::{Readiness, Watcher};
 use crate::reactor::TRUNKS;
@@ -16,10 +17,12 @@ use crate::reactor::TRUNKS;
 pub(crate) struct MemberTrunks {
     /// By the offset of their tokens. The last is never `None`.
     trunks: Vec<Option<MemberTrunk>>,
+    last_name: TrunkName,
 }
 
 pub(crate) struct MemberTrunk {
     pub from: LinkIdentity,
+    pub name: TrunkName,
     pub link: TrunkLink,
     pub end: TrunkEnd,
 }
@@ -49,8 +52,30 @@ impl MemberTrunks {
         let number = free.unwrap_or(self.trunks.len());
         link.watch(watcher, Token(TRUNKS.start + number))?;
         let end = TrunkEnd::new(TrunkBatch::Bytes(Vec::new()));
-        self.put(number, MemberTrunk { from, link, end });
+        self.last_name += 1;
+        let name = self.last_name;
+        let trunk = MemberTrunk {
+            from,
+            name,
+            link,
+            end,
+        };
+        self.put(number, trunk);
         Ok(())
+    }
+
+    /// The trunk that a member's link with this name and number goes on with. `None` if it has ended, or has a later
+    /// link already.
+    pub fn take_resumed(
+        &mut self,
+        from: &LinkIdentity,
+        (name, link): (TrunkName, u64),
+    ) -> Option<MemberTrunk> {
+        let is_meant = |it: &MemberTrunk| {
+            it.from.number == from.number && it.name == name && it.link.number() < link
+        };
+        let number = (self.trunks.iter()).position(|it| it.as_ref().is_some_and(is_meant))?;
+        self.take(number)
     }
 
     pub fn take(&mut self, number: usize) -> Option<MemberTrunk> {

@@ -11,12 +11,14 @@
 //!   in. The reactor returns credit only for what it has read, so a paused connection gets none.
 //! - Output counts as unsent until the worker has written it. Beyond [`OUTPUT_WINDOW_BYTES`], the reactor keeps it.
 //! - Between nodes, large outputs take turns in parts of [`frame::PART_BYTES`].
+//! - A trunk between nodes [outlasts a silent link](progress), and loses and repeats no byte.
 
 pub(crate) mod end;
 pub mod frame;
 pub(crate) mod link;
 pub(crate) mod members;
 pub(crate) mod parts;
+pub(crate) mod progress;
 pub(crate) mod receiving;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -5,9 +5,10 @@ use gateway::frontend::Connections;
 use links::LinkErrorKind;
 
 use super::end::TrunkEnd;
-use super::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame};
+use super::frame::{CarriedId, DamagedTrunkFrame, LinkFrame, TrunkFrame, UNEXPECTED};
 use super::link::TrunkLoss;
 use super::members::MemberTrunk;
+use super::progress::{ASKS_FOR_NAME, TrunkName};
 use crate::net::connection_table::{ConnectionSlot, ConnectionTable};
 use crate::net::owner::{TableOwner, TrunkNews};
 use crate::net::served::core::{HostHome, HostReports};
@@ -86,11 +87,22 @@ pub(crate) trait TrunkInput: TableOwner {
         let Some(mut trunk) = table.trunks.take(number) else {
             return;
         };
-        let mut offers = Vec::new();
-        let MemberTrunk { link, end, from } = &mut trunk;
+        let (mut offers, mut resumed) = (Vec::new(), None);
+        let MemberTrunk {
+            link,
+            end,
+            from,
+            name,
+        } = &mut trunk;
         let take = |id, frame: TrunkFrame<'_>| {
             match frame {
+                TrunkFrame::KeepAlive if id == ASKS_FOR_NAME => {
+                    end.send(*name, TrunkFrame::Link(LinkFrame::Name));
+                }
                 TrunkFrame::KeepAlive => end.send(0, frame),
+                TrunkFrame::Link(LinkFrame::Resume { link, received }) => {
+                    resumed = Some(((id, link), received));
+                }
                 TrunkFrame::Open(header) => offers.push((id, header.into_owned())),
                 part if part.is_part() => {
                     (table.hosts).receive(end, || HostHome::Member(from.clone()), id, part)?;
@@ -101,6 +113,9 @@ pub(crate) trait TrunkInput: TableOwner {
         };
         if let Err(loss) = link.read(parts.scratch, timeouts.trunk_silence(), take) {
             return table.end_trunk(&trunk, &loss);
+        }
+        if let Some((link, received)) = resumed {
+            return table.resume_trunk(number, trunk, link, received);
         }
         // A machine that has started again answers with a reset.
         if link.has_fallen_silent(timeouts.election) {
@@ -147,6 +162,27 @@ impl ConnectionTable {
     /// The connection has lost its worker. It ends like one whose socket is broken.
     fn cut(&mut self, slot: ConnectionSlot) {
         (self.receive(slot, TrunkFrame::Close)).expect("a close is always expected");
+    }
+
+    /// Moves an older trunk to the link of a new one. If there is none, the end of that link tells the worker.
+    fn resume_trunk(
+        &mut self,
+        number: usize,
+        mut new: MemberTrunk,
+        link: (TrunkName, u64),
+        received: u64,
+    ) {
+        if new.link.has_received() {
+            return self.end_trunk(&new, &UNEXPECTED.into());
+        }
+        let Some(old) = self.trunks.take_resumed(&new.from, link) else {
+            return;
+        };
+        (new.name, new.end) = (old.name, old.end);
+        match new.link.succeed(old.link, link, received) {
+            Ok(()) => self.trunks.put(number, new),
+            Err(damage) => self.end_trunk(&new, &damage.into()),
+        }
     }
 
     fn end_trunk(&mut self, trunk: &MemberTrunk, loss: &TrunkLoss) {

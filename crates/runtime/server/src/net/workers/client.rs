@@ -171,6 +171,7 @@ impl CarriedClient {
             }
             TrunkFrame::Abort => (self.is_detached, self.output) = (true, OutputState::Broken),
             TrunkFrame::KeepAlive
+            | TrunkFrame::Link(_)
             | TrunkFrame::Open(_)
             | TrunkFrame::Written(_)
             | TrunkFrame::CheckInput(_)

@@ -66,9 +66,10 @@ impl Workers {
         self.numbers().find(|it| !self.has_host(*it))
     }
 
+    /// One that needs a link although no client is waiting.
     pub fn next_without_trunk(&self) -> Option<usize> {
         let reattaches = |it: usize| self.workers[it].host == Some(WorkerReach::AnyLead);
-        (self.numbers()).find(|it| reattaches(*it) && !self.has_trunk(*it))
+        (self.numbers()).find(|it| self.is_trunk_silent(*it).unwrap_or(reattaches(*it)))
     }
 
     pub fn begin_host(&mut self, worker: usize, start: HostStart, node: &Node) {

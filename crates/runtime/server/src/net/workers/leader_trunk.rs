@@ -1,14 +1,17 @@
-//! A worker's trunk to another node, and when its batch is sent.
+//! A worker's trunk to another node, when its batch is sent, and when it needs a new link.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use engine::clock::instant;
 
+use crate::net::socket::Watcher;
 use crate::net::trunk::BATCH_BYTES_MAX;
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
 use crate::net::trunk::link::TrunkLink;
 use crate::net::trunk::parts::{Attempt, PartsOutput};
+use crate::net::trunk::progress::{ASKS_FOR_NAME, TrunkName};
 use crate::nodes::relay::ClusterTimeouts;
 
 /// A report that nobody waits for is sent after this time, unless a batch takes it along.
@@ -16,12 +19,18 @@ const LATER: Duration = Duration::from_millis(20);
 /// In T. The leader answers each sign of life.
 const SIGNS_PER_TIMEOUT: u32 = 4;
 
+/// The worker holds it while its trunk lasts, and sets it while the link is silent.
+pub(super) type TrunkSilence = AtomicBool;
+
 pub(super) struct LeaderTrunk {
     pub link: TrunkLink,
     pub batch: LeaderBatch,
+    /// `None` if the leader cannot resume it.
+    pub name: Option<TrunkName>,
     timeouts: ClusterTimeouts,
     next_sign: Instant,
-    _lasts: Arc<()>,
+    linked_at: Instant,
+    is_silent: Arc<TrunkSilence>,
 }
 
 #[derive(Default)]
@@ -54,13 +63,41 @@ impl LeaderBatch {
 }
 
 impl LeaderTrunk {
-    pub fn new(link: TrunkLink, timeouts: ClusterTimeouts, lasts: Arc<()>) -> LeaderTrunk {
+    pub fn new(
+        link: TrunkLink,
+        timeouts: ClusterTimeouts,
+        is_silent: Arc<TrunkSilence>,
+    ) -> LeaderTrunk {
+        let mut batch = LeaderBatch::default();
+        batch.send(ASKS_FOR_NAME, &TrunkFrame::KeepAlive);
         LeaderTrunk {
             link,
-            batch: LeaderBatch::default(),
+            batch,
+            name: None,
             timeouts,
             next_sign: instant(),
-            _lasts: lasts,
+            linked_at: instant(),
+            is_silent,
+        }
+    }
+
+    /// Returns true when the link has just fallen silent. A trunk that would end with its link waits longer.
+    pub fn note_silence(&mut self, now: Instant) -> bool {
+        let patience = self.timeouts.election * if self.name.is_some() { 1 } else { 2 };
+        let is_silent = now >= self.link.heard_at().max(self.linked_at) + patience;
+        !self.is_silent.swap(is_silent, Ordering::Relaxed) && is_silent
+    }
+
+    /// Whether a new link means its end.
+    pub fn is_lost(&self) -> bool {
+        self.name.is_none() && self.is_silent.load(Ordering::Relaxed)
+    }
+
+    /// Without a name, it keeps the link that has come back to life. The new one must be watched.
+    pub fn take_link(&mut self, new: TrunkLink, flag: Arc<TrunkSilence>, watcher: Watcher<'_>) {
+        (self.linked_at, self.is_silent) = (instant(), flag);
+        if let Some(name) = self.name {
+            self.link.move_to(new, name, watcher);
         }
     }
 
@@ -79,7 +116,9 @@ impl LeaderTrunk {
             self.next_sign = now + self.timeouts.election / SIGNS_PER_TIMEOUT;
             batch.send(0, &TrunkFrame::KeepAlive);
         }
-        if batch.out.is_empty() || !batch.is_urgent && now < *batch.due.get_or_insert(now + LATER) {
+        let may_wait =
+            batch.out.is_empty() || !batch.is_urgent && now < *batch.due.get_or_insert(now + LATER);
+        if may_wait && !self.link.has_own_output() {
             batch.is_urgent = false;
             return;
         }

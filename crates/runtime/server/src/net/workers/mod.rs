@@ -64,6 +64,7 @@ use crate::nodes::relay::ClusterTimeouts;
 use crate::reactor::INLINE_WORKER;
 use inbox::Inbox;
 pub(crate) use leader_trunk::LeaderBatch;
+use leader_trunk::TrunkSilence;
 use memory::LingeringShare;
 pub(crate) use relaying::{LeaderWay, RelayedClient};
 pub(crate) use tracking::ResumeTracking;
@@ -98,8 +99,8 @@ pub(crate) enum WorkerOrder {
     Host(HostOrder),
     /// Gives the socket back.
     Release(CarriedId),
-    /// The link to the leader, and what shows that the trunk lasts.
-    Trunk(Box<TrunkLink>, ClusterTimeouts, Arc<()>),
+    /// A link to the leader, for a new trunk or a silent one.
+    Trunk(Box<TrunkLink>, ClusterTimeouts, Arc<TrunkSilence>),
     /// Asks the leader to take a client with this header. `Relay` or `Withdraw` follows unless it refuses.
     Offer(CarriedId, Vec<u8>),
     Withdraw(CarriedId),
@@ -177,7 +178,7 @@ struct WorkerHandle {
     orders: Arc<Inbox<WorkerOrder>>,
     reports: Arc<Inbox<WorkerReport>>,
     place: WorkerPlace,
-    leader_trunk: Weak<()>,
+    leader_trunk: Weak<TrunkSilence>,
     host: Option<WorkerReach>,
     lingering: Arc<LingeringShare>,
     thread: Option<JoinHandle<()>>,

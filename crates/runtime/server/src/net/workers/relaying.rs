@@ -1,5 +1,6 @@
 //! How the reactor of a follower gives its clients to the workers.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -43,14 +44,21 @@ impl Workers {
         self.workers[worker].end.state().order(order);
     }
 
+    /// `None` if the worker has no trunk.
+    pub(super) fn is_trunk_silent(&self, worker: usize) -> Option<bool> {
+        let is_silent = self.workers[worker].leader_trunk.upgrade()?;
+        Some(is_silent.load(Ordering::Relaxed))
+    }
+
+    /// A silent one does not count.
     pub fn has_trunk(&self, worker: usize) -> bool {
-        self.workers[worker].leader_trunk.strong_count() > 0
+        self.is_trunk_silent(worker) == Some(false)
     }
 
     pub fn add_trunk(&mut self, worker: usize, link: TrunkLink, timeouts: ClusterTimeouts) {
-        let lasts = Arc::new(());
-        self.workers[worker].leader_trunk = Arc::downgrade(&lasts);
-        self.order(worker, WorkerOrder::Trunk(Box::new(link), timeouts, lasts));
+        let flag = Arc::default();
+        self.workers[worker].leader_trunk = Arc::downgrade(&flag);
+        self.order(worker, WorkerOrder::Trunk(Box::new(link), timeouts, flag));
     }
 
     pub fn may_offer(&self) -> bool {

@@ -275,6 +275,8 @@ impl Worker {
         self.passed_at = now;
         self.close_overdue(now);
         if let Some(trunk) = &mut self.trunk {
+            // The reactor dials a new link.
+            self.reports.is_urgent |= trunk.note_silence(now);
             let was_full = !trunk.batch.has_room();
             trunk.write(now);
             if was_full && trunk.batch.has_room() {

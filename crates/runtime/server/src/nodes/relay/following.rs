@@ -17,9 +17,9 @@ pub struct ClusterTimeouts {
 }
 
 impl ClusterTimeouts {
-    /// TCP doubles its wait with each lost packet, so a trunk can be silent for twice as long as the gap has lasted.
+    /// After an absence, a trunk needs some time to get its new link.
     pub(crate) fn trunk_silence(self) -> Duration {
-        2 * self.absence
+        self.absence + 2 * self.election
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a worker does with the batches of the two reactors: that of its own node, and the leader's.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::TransportOpening;
@@ -11,12 +12,15 @@ use mio::Token;
 use super::{ClientWay, TRUNK, Worker, WorkerClient};
 use crate::net::connection::Connection;
 use crate::net::socket::Socket;
-use crate::net::trunk::frame::{CarriedId, DamagedTrunkFrame, TrunkFrame, UNEXPECTED, shown};
-use crate::net::trunk::link::TrunkLoss;
+use crate::net::trunk::frame::{
+    CarriedId, DamagedTrunkFrame, LinkFrame, TrunkFrame, UNEXPECTED, shown,
+};
+use crate::net::trunk::link::{TrunkLink, TrunkLoss};
 use crate::net::workers::client::CarriedClient;
 use crate::net::workers::client_link::ClientLink;
-use crate::net::workers::leader_trunk::{LeaderBatch, LeaderTrunk};
+use crate::net::workers::leader_trunk::{LeaderBatch, LeaderTrunk, TrunkSilence};
 use crate::net::workers::{RelayedClient, WorkerOrder, WorkerPlace, WorkerReport};
+use crate::nodes::relay::ClusterTimeouts;
 
 /// Reads of a link for what has arrived when a lead ends.
 const LAST_READS_MAX: usize = 8;
@@ -55,11 +59,7 @@ impl Worker {
                 let socket = self.take(id).map(|it| self.unwatched(it.client.connection));
                 self.reports.report(WorkerReport::Released(id, socket));
             }
-            WorkerOrder::Trunk(mut link, timeouts, lasts) => {
-                let watched = link.watch(self.watcher(), TRUNK).inspect_err(cannot_watch);
-                self.trunk = (watched.ok()).map(|()| LeaderTrunk::new(*link, timeouts, lasts));
-                self.trunks += 1;
-            }
+            WorkerOrder::Trunk(link, timeouts, flag) => self.add_link(*link, timeouts, flag),
             WorkerOrder::Offer(id, header) => match &mut self.trunk {
                 Some(trunk) => {
                     trunk.batch.send(id, &TrunkFrame::Open(header.into()));
@@ -93,6 +93,25 @@ impl Worker {
                     .for_each(|id| self.close(id));
             }
         }
+    }
+
+    fn add_link(
+        &mut self,
+        mut link: TrunkLink,
+        timeouts: ClusterTimeouts,
+        flag: Arc<TrunkSilence>,
+    ) {
+        let is_watched = (link.watch(self.watcher(), TRUNK).inspect_err(cannot_watch)).is_ok();
+        match self.trunk.take() {
+            Some(mut trunk) if is_watched && !trunk.is_lost() => {
+                trunk.take_link(link, flag, self.watcher());
+                return self.trunk = Some(trunk);
+            }
+            Some(_) => self.trunk_ended(&TrunkLoss::Silent),
+            None => {}
+        }
+        self.trunk = is_watched.then(|| LeaderTrunk::new(link, timeouts, flag));
+        self.trunks += 1;
     }
 
     fn end_lead(&mut self, silent_since: Duration) {
@@ -207,8 +226,17 @@ impl Worker {
             return;
         };
         let (mut scratch, silence_max) = (std::mem::take(&mut self.scratch), trunk.silence_max());
-        let LeaderTrunk { link, batch, .. } = &mut trunk;
-        let take = |id, frame: TrunkFrame<'_>| self.take_frame(id, frame, batch);
+        let LeaderTrunk {
+            link, batch, name, ..
+        } = &mut trunk;
+        let take = |id, frame: TrunkFrame<'_>| match frame {
+            TrunkFrame::Link(LinkFrame::Name) => {
+                *name = Some(id);
+                Ok(())
+            }
+            TrunkFrame::Link(_) => Err(UNEXPECTED),
+            frame => self.take_frame(id, frame, batch),
+        };
         let read = link.read(&mut scratch, silence_max, take);
         self.scratch = scratch;
         match read {
