@@ -1,25 +1,50 @@
 //! `troika backup` and `troika restore`.
+//!
+//! - A backup contains everything that was confirmed when it began: messages, queues, users and permissions. The
+//!   configuration and the files that it names, such as certificates, are no part of it.
+//! - A backup in a directory is itself a data directory. An archive has the same files, but a restore finishes its log.
+//! - Whatever is restored is the directory of a single node: a member's identity is never copied, and its log gets an
+//!   entry that ends the cluster.
+//! - Either command can be killed at any point. Its [mark](engine::copy_marks) then stops a server from using the
+//!   files, and repeating the command completes it.
 
-mod copy;
+mod check;
+mod create;
+mod directory_writer;
+mod earlier;
+mod error;
+mod held;
+mod listed_disk;
+mod progress;
+mod restore;
+mod source;
 
-use std::path::PathBuf;
+use std::io::{IsTerminal, stdout};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use cli::ServerOptions;
 use cli::failure::CommandFailure;
-use indicatif::{ProgressBar, ProgressStyle};
-use terminal::say::{complain, say};
+use config::ServerConfig;
+use indicatif::DecimalBytes;
+use store::{Disk, FileDisk};
+use terminal::say::{complain, complain_plainly, say};
 
-use copy::{BackupError, PresentData, WithoutLeader};
+use create::{Backup, BackupSummary};
+use error::BackupError;
+use held::{HeldBackup, WithoutLeader};
+use progress::Progress;
+use restore::{Destination, PresentData};
+use source::Source;
 
-/// Copy the data of the running server to another directory
+/// Copy the data of the running server to another directory, or write it as an archive
 ///
 /// The copy is complete: it has everything that was confirmed when the command began. Clients continue
 /// meanwhile. Configuration and certificates are not copied. In a cluster, any member makes one; the copy
 /// starts as a single node.
 #[derive(Args)]
 pub struct BackupOptions {
-    /// The directory for the copy: new or empty
+    /// The directory for the copy: new or empty. `-` writes a tar archive to standard output
     #[arg(value_name = "DIR")]
     target: PathBuf,
     /// The server's data directory [default: from the configuration, or troika-data]
@@ -31,14 +56,17 @@ pub struct BackupOptions {
     /// In a cluster without a leader: copy what this member has applied, which may lack confirmed messages
     #[arg(long)]
     force: bool,
+    /// Copy only what is new, and hard-link the rest from this earlier backup on the same file system
+    #[arg(long, value_name = "OLD")]
+    since: Option<PathBuf>,
 }
 
 /// Restore a backup while the server is stopped
 ///
-/// The backup is verified first, and is left unchanged.
+/// The backup is verified first, and is left unchanged. After an interruption, repeat the command.
 #[derive(Args)]
 pub struct RestoreOptions {
-    /// The directory with the backup
+    /// The directory with the backup, or a tar archive, which may be gzipped. `-` reads one from standard input
     #[arg(value_name = "DIR")]
     backup: PathBuf,
     /// Where to put it [default: the data directory of the configuration, or troika-data]
@@ -53,71 +81,100 @@ pub struct RestoreOptions {
 }
 
 pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
-    let BackupOptions {
-        target,
-        data_dir,
-        config,
-        force,
-    } = options;
-    let server = ServerOptions::local(data_dir, config);
+    let server = ServerOptions::local(options.data_dir.clone(), options.config.clone());
     let data_dir = server.data_dir()?;
-    let without_leader = match force {
-        true => WithoutLeader::Continue,
-        false => WithoutLeader::Refuse,
-    };
-    let copied =
-        with_progress(|progress| copy::back_up(&data_dir, &target, without_leader, progress));
-    let (bytes, incomplete) = copied.map_err(|error| match error {
+    let summary = make_backup(&options, &data_dir).map_err(|error| match error {
         BackupError::Control(error) => server.failure(error),
         _ => error.into(),
     })?;
-    let target = target.display();
-    say!("copied and verified {bytes} bytes; `troika restore {target}` restores them");
-    if let Some(why) = incomplete {
+    let (bytes, target) = (summary.copied_bytes, options.target.display());
+    let copied = match summary.linked_bytes {
+        0 => format!("copied and verified {bytes} bytes"),
+        linked => format!("copied and verified {bytes} bytes, and linked {linked} more"),
+    };
+    let line = format!("{copied}; `troika restore {target}` restores them");
+    if is_stream(&options.target) {
+        complain_plainly(&line);
+    } else {
+        say!("{line}");
+    }
+    for warning in summary.warnings {
+        complain(format_args!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary, BackupError> {
+    let is_stream = is_stream(&options.target);
+    if is_stream && options.since.is_some() {
+        let text = "--since links files, so it needs a directory; an archive always has everything";
+        return Err(BackupError::Usage(text));
+    }
+    if is_stream && stdout().is_terminal() {
+        let text = "standard output is a terminal; redirect the archive to a file or a pipe, and \
+            use no -t with docker or kubectl";
+        return Err(BackupError::Usage(text));
+    }
+    let without_leader = if options.force {
+        WithoutLeader::Continue
+    } else {
+        WithoutLeader::Refuse
+    };
+    let progress = Progress::start();
+    let held = HeldBackup::begin(data_dir, without_leader)?;
+    let backup = Backup {
+        data_dir,
+        held: &held,
+        alarm_bytes: alarm_bytes(options.config.as_deref()),
+        progress: &progress,
+    };
+    let mut summary = if is_stream {
+        backup.stream()?
+    } else {
+        backup.write_directory(&options.target, options.since.as_deref())?
+    };
+    if let Some(why) = &held.begun.incomplete {
+        let warning = format!("{why}, so the backup may lack confirmed messages");
+        summary.warnings.push(warning);
+    }
+    Ok(summary)
+}
+
+pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
+    let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
+    let destination = Destination {
+        data_dir: &data_dir,
+        present: if options.replace {
+            PresentData::Replace
+        } else {
+            PresentData::Refuse
+        },
+        alarm_bytes: alarm_bytes(options.config.as_deref()),
+    };
+    let source = Source::open(&options.backup)?;
+    let progress = Progress::start();
+    let bytes = restore::restore(source, &destination, &progress, &mut |_, _| Ok(()))?;
+    drop(progress);
+    let shown = data_dir.display();
+    say!("verified and restored {bytes} bytes in {shown}; start the server now");
+    let working_bytes = destination.working_bytes();
+    let free_bytes = FileDisk::new(&data_dir).free_bytes();
+    if let Some(free_bytes) = free_bytes.filter(|free| *free < working_bytes) {
+        let (free, needed) = (DecimalBytes(free_bytes), DecimalBytes(working_bytes));
         complain(format_args!(
-            "warning: {why}, so the backup may lack confirmed messages"
+            "warning: the disk has {free} left, and the server needs {needed} to take new messages"
         ));
     }
     Ok(())
 }
 
-pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
-    let RestoreOptions {
-        backup,
-        data_dir,
-        config,
-        replace,
-    } = options;
-    let data_dir = ServerOptions::local(data_dir, config).data_dir()?;
-    let present = match replace {
-        true => PresentData::Replace,
-        false => PresentData::Refuse,
-    };
-    let restore =
-        |progress: &mut dyn FnMut(u64)| copy::restore(&backup, &data_dir, present, progress);
-    let (bytes, ()) = with_progress(restore)?;
-    let data_dir = data_dir.display();
-    say!("verified and restored {bytes} bytes in {data_dir}; start the server now");
-    Ok(())
+/// Whether the path stands for standard input or output.
+fn is_stream(path: &Path) -> bool {
+    path.as_os_str() == "-"
 }
 
-/// Shows the copied bytes on a terminal, and returns their number and the result.
-fn with_progress<T>(
-    copy: impl FnOnce(&mut dyn FnMut(u64)) -> Result<T, BackupError>,
-) -> Result<(u64, T), BackupError> {
-    let bar = ProgressBar::no_length();
-    let style = ProgressStyle::with_template("{bytes} {bytes_per_sec}");
-    bar.set_style(style.expect("a template of our own"));
-    let copied = copy(&mut |bytes| bar.inc(bytes));
-    bar.finish_and_clear();
-    Ok((bar.position(), copied?))
-}
-
-impl From<BackupError> for CommandFailure {
-    fn from(error: BackupError) -> CommandFailure {
-        match error {
-            BackupError::Control(error) => error.into(),
-            _ => error.to_string().into(),
-        }
-    }
+/// `limits.disk_free_bytes`. With `--data-dir`, neither command needs a valid configuration.
+fn alarm_bytes(config: Option<&Path>) -> u64 {
+    let config: ServerConfig = cli::local_config::server_config(config).unwrap_or_default();
+    config.limits.disk_free_bytes
 }

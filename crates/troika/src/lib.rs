@@ -1,6 +1,7 @@
 //! Puts a whole server together: the front ends, gRPC, the export of spans, the control socket and the HTTP API.
 
 mod activemq_settings;
+pub mod backup_format;
 pub mod broker_search;
 mod frontends;
 pub mod machine_address;

@@ -16,7 +16,7 @@
 //! - `toml`: is added to `troika.toml`.
 //!
 //! `xtask` executes `sh package` and `sh rpm` with the packages, and `sh container NAME`, in any language, with the
-//! image. `text` is no code.
+//! image, and `sh s3` with an S3 server. `text` is no code.
 //! `sh checkout` installs tools, or builds and tests the project, as each run of the tests has done before.
 //! A scenario of the cluster executes `sh node1` on that machine and `sh nodes` on several, and reads files such as
 //! `toml nodes` and `text haproxy`.
@@ -444,7 +444,7 @@ pub(crate) fn steps(markdown: &str) -> Result<Vec<Step>, String> {
             "text output" => steps.push(whole(StepAction::Output)),
             "java excerpt" | "properties excerpt" => steps.push(whole(StepAction::Excerpt)),
             "toml" => steps.push(whole(StepAction::Configure)),
-            "text" | "sh checkout" | "sh package" | "sh rpm" | "toml nodes" => {}
+            "text" | "sh checkout" | "sh package" | "sh rpm" | "sh s3" | "toml nodes" => {}
             other if other.split(' ').nth(1) == Some("container") => {}
             other if other.starts_with("sh node") || other.starts_with("text ") => {}
             other => return Err(format!("line {at}: unknown language \"{other}\"")),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use api::answer::{BackupFileRow, BegunBackup};
 use api::json::to_json;
-use api::request::BackupRequest;
+use api::request::{BackupRequest, ControlRequest};
 use broker::id::Millis;
 use engine::backup::{BackupRefusal, ReadTicket};
 use engine::{BrokerEngine, EngineRole};
@@ -59,6 +59,22 @@ pub(super) fn answer(
             tracing::info!("backup ended");
             Ok(json!({}))
         }
+    }
+}
+
+/// Keeps the id of the backup that a client runs, after a request of that client has succeeded.
+pub(super) fn follow(running: &mut Option<u64>, request: &ControlRequest, result: &Value) {
+    if let ControlRequest::Backup(BackupRequest::Begin | BackupRequest::BeginForced) = request {
+        *running = result["id"].as_u64();
+    } else if let ControlRequest::Backup(BackupRequest::End { .. }) = request {
+        *running = None;
+    }
+}
+
+/// Ends the backup of a client whose connection has closed, so that the next one can begin at once.
+pub(super) fn abandon(handle: &ControlHandle, id: u64) {
+    if ask(handle, move |engine, _| engine.end_backup(id)).is_ok() {
+        tracing::warn!("a backup was interrupted");
     }
 }
 

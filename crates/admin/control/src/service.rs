@@ -203,7 +203,18 @@ impl ControlState {
         stream.set_read_timeout(Some(IDLE_MAX))?;
         stream.set_write_timeout(Some(IDLE_MAX))?;
         let mut out = AnswerWriter::new(BufWriter::new(stream.try_clone()?), ErrorDetail::Basic);
-        let mut requests = BufReader::new(stream);
+        let served = self.serve_requests(BufReader::new(stream), &mut out);
+        if let Some(id) = out.backup {
+            backups::abandon(&self.handle, id);
+        }
+        served
+    }
+
+    fn serve_requests(
+        &self,
+        mut requests: impl BufRead,
+        out: &mut AnswerWriter<impl Write>,
+    ) -> io::Result<()> {
         loop {
             let mut line = Vec::new();
             let limited = &mut (&mut requests).take(REQUEST_BYTES_MAX);
@@ -217,7 +228,7 @@ impl ControlState {
                 out.errors = ErrorDetail::Kinds;
                 out.write(&AnswerLine::Done(json!({})));
             } else {
-                self.answer_line(&line, &mut out);
+                self.answer_line(&line, out);
             }
             out.flush()?;
             if !line.ends_with(b"\n") {
@@ -240,7 +251,9 @@ impl ControlState {
 
     fn answer_line(&self, line: &[u8], out: &mut AnswerWriter<impl Write>) {
         let answer = match serde_json::from_slice(line) {
-            Ok(request) => self.answer(&request, &mut |row| out.write(&AnswerLine::Row(row))),
+            Ok(request) => self
+                .answer(&request, &mut |row| out.write(&AnswerLine::Row(row)))
+                .inspect(|result| backups::follow(&mut out.backup, &request, result)),
             Err(error) => Err(ControlError::Invalid(format!(
                 "the server does not know this request; is it a different version? {error}"
             ))),
@@ -423,6 +436,8 @@ struct AnswerWriter<W> {
     out: W,
     errors: ErrorDetail,
     error: Option<io::Error>,
+    /// The backup that the client has begun and not ended.
+    backup: Option<u64>,
 }
 
 impl<W: Write> AnswerWriter<W> {
@@ -431,6 +446,7 @@ impl<W: Write> AnswerWriter<W> {
             out,
             errors,
             error: None,
+            backup: None,
         }
     }
 

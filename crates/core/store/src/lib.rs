@@ -99,6 +99,7 @@ mod wire;
 
 mod api;
 mod backup;
+mod backup_reader;
 mod cache;
 mod checkpoint;
 mod checkpoint_files;
@@ -149,6 +150,7 @@ pub use api::{
     RecoveredCheckpoint, RecoveredStore, SearchAnswer, SearchHit, ShardCheckpoint, StoreOptions,
 };
 pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
+pub use backup_reader::BackupFileReader;
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};
 pub use floor::WHOLE_BYTES_DEFAULT;

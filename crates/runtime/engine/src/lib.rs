@@ -26,6 +26,7 @@ mod checkpoints;
 mod cleaning;
 pub mod clock;
 mod conversions;
+pub mod copy_marks;
 mod damage;
 pub mod damage_report;
 mod disk_shortage;
@@ -43,7 +44,7 @@ mod repair;
 mod restore;
 mod settings;
 pub mod simulation;
-mod sizes;
+pub mod sizes;
 mod stored_records;
 pub mod taps;
 #[cfg(test)]

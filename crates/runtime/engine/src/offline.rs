@@ -67,10 +67,12 @@ pub struct RepairReport {
 impl OfflineDataDir {
     /// Fails if a server uses the directory, or if it is no data directory.
     pub fn open(path: &Path) -> Result<OfflineDataDir, EngineError> {
+        crate::copy_marks::refuse_unfinished(path)?;
         OfflineDataDir::inspect(path, Arc::new(ReadOnlyDisk::new(path)))
     }
 
-    fn inspect(path: &Path, disk: Arc<dyn Disk>) -> Result<OfflineDataDir, EngineError> {
+    /// Reads the files through `disk`. Errors name `path`.
+    pub fn inspect(path: &Path, disk: Arc<dyn Disk>) -> Result<OfflineDataDir, EngineError> {
         let survey = store::inspect(disk).map_err(|error| error.within(path))?;
         if let Some(holder) = survey.in_use {
             let directory = String::new();

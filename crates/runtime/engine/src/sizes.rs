@@ -2,11 +2,13 @@
 //! spare ones. At 64 MB each they would fill a disk of 256 MB before the first message.
 
 use std::path::Path;
+use std::sync::Arc;
 
-use store::StoreOptions;
+use store::{NodeId, StoreOptions};
 
 /// A segment takes at most this fraction of the disk: one 32nd.
 const DISK_PARTS: u64 = 32;
+const PREALLOCATED_SEGMENTS: u64 = 4;
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 /// Settled messages can be removed only after a checkpoint.
 const SEGMENTS_PER_CHECKPOINT: u64 = 2;
@@ -23,6 +25,13 @@ pub(super) fn fit(options: &mut StoreOptions, disk_bytes: u64) {
     options.segment_bytes = options.segment_bytes.min(fitting);
     let between = SEGMENTS_PER_CHECKPOINT * options.segment_bytes;
     options.checkpoint_bytes = options.checkpoint_bytes.min(between);
+}
+
+/// The space that a server in this directory takes before its first message.
+pub fn preallocated_bytes(data_dir: &Path) -> u64 {
+    let mut options = StoreOptions::new(NodeId(0), Arc::new(|| {}));
+    fit(&mut options, disk_bytes(data_dir).unwrap_or(u64::MAX));
+    PREALLOCATED_SEGMENTS * options.segment_bytes
 }
 
 /// Limits the space for settled messages to a quarter of the disk.

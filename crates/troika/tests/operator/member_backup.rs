@@ -102,6 +102,12 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
         until(&members, || member.does("backup copy").then_some(()));
         assert!(!member.dir.join("copy/member").exists());
         assert_eq!(restored(&member.dir.join("copy")), confirmed);
+        let archive = until(&members, || {
+            let output = troika(&member.dir, "backup -");
+            output.status.success().then_some(output.stdout)
+        });
+        fs::write(member.dir.join("copy.tar"), archive).unwrap();
+        assert_eq!(restored(&member.dir.join("copy.tar")), confirmed);
     }
 
     let [a, b, c] = &mut members;
@@ -116,7 +122,7 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
     c.server = None;
     assert_eq!(restored(&c.dir.join("data")), confirmed);
 
-    done(&c.dir, "restore ../b/copy --replace");
+    done(&c.dir, "restore ../b/copy.tar --replace");
     assert!(c.dir.join("data/replaced/member").exists() && !c.dir.join("data/member").exists());
     for emptied in [a, b] {
         fs::remove_dir_all(emptied.dir.join("data")).unwrap();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use config::{ListenerName, ServerConfig};
+use engine::copy_marks;
 use store::Disk;
 use terminal::output;
 
@@ -132,9 +133,11 @@ impl ServingProcess {
         });
         let (parts, log) = (self.parts.clone(), Arc::clone(&self.log));
         let operated = std::mem::take(&mut self.operated);
+        copy_marks::refuse_unfinished(&self.config.data_dir.0)?;
         let open =
             || Server::open_claimed(lock, &self.config, parts, requests, log, damage, operated);
         let mut server = signals.run_interruptible(open)?;
+        copy_marks::remove_manifest(&self.config.data_dir.0);
         let _readable = signals
             .register(&server.registry)
             .map_err(ServerError::Signals)?;

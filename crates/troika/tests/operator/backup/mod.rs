@@ -1,7 +1,13 @@
 //! Backups of a running server, and what is restored from them.
 
+mod format;
+mod interrupted;
+mod since;
+mod streams;
+
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown};
+use std::ops::RangeInclusive;
+use std::os::unix::fs::{FileExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,6 +38,42 @@ pub fn numbers(dir: &Path) -> Vec<u64> {
     let messages = messages.as_array().unwrap().iter();
     let payloads = messages.map(|message| message["payload"].as_str().unwrap());
     payloads.map(|payload| payload.parse().unwrap()).collect()
+}
+
+/// Starts a server, and sends these numbers to the queue `orders`.
+fn server_with(dir: &Path, numbers: RangeInclusive<u64>) -> OperatorServer {
+    fs::create_dir_all(dir).unwrap();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    done(dir, "queue declare orders");
+    for number in numbers {
+        done(dir, &format!("send queue://orders --body {number}"));
+    }
+    server
+}
+
+/// The numbers that a server in `dir` starts with.
+fn served(dir: &Path) -> Vec<u64> {
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    numbers(dir)
+}
+
+/// Changes one bit of this text in a file.
+fn flip(path: &Path, text: &[u8]) {
+    let bytes = fs::read(path).unwrap();
+    let place = bytes.windows(text.len()).position(|found| found == text);
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(&[text[0] ^ 1], place.unwrap() as u64)
+        .unwrap();
+}
+
+/// Expects success of a script in which `$0` is the program.
+fn shell(dir: &Path, script: &str) {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script, env!("CARGO_BIN_EXE_troika")]);
+    let output = shell.current_dir(dir).output().unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
 }
 
 /// Backs up a server whose clients send as fast as they can, and returns the number of messages that
@@ -106,18 +148,28 @@ fn a_damaged_backup_replaces_nothing() {
     done(dir, "backup copy");
     server.process.end();
 
-    let segment = dir.join("copy/log/0000000001.log");
-    let mut bytes = fs::read(&segment).unwrap();
     // Nothing was written after this message, except the end of the copy.
-    let mut places = bytes.windows(4).enumerate();
-    let (place, _) = places.find(|(_, found)| found == b"4711").unwrap();
-    bytes[place] ^= 1;
-    fs::write(&segment, bytes).unwrap();
+    flip(&dir.join("copy/log/0000000001.log"), b"4711");
+    let damaged = fails(dir, "restore copy --replace", 1);
+    assert!(damaged.contains("damaged"), "{damaged}");
+    // As in a backup of an earlier release.
+    fs::remove_file(dir.join("copy/backup-manifest")).unwrap();
     let damaged = fails(dir, "restore copy --replace", 1);
     assert!(damaged.contains("damaged"), "{damaged}");
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     assert_eq!(numbers(dir), [4711]);
+}
+
+#[test]
+fn a_backup_in_which_a_server_has_run_restores_what_it_has_then() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 1..=1);
+    done(dir, "backup started/data");
+    server_with(&dir.join("started"), 2..=2).process.end();
+    shell(dir, "$0 restore started/data --data-dir other/data");
+    assert_eq!(served(&dir.join("other")), [1, 2]);
 }
 
 /// Files and directories below `dir` that belong to another user than `dir`.

@@ -1,0 +1,56 @@
+//! The files that `troika backup` and `troika restore` add to a data directory.
+//!
+//! Both commands write a mark before their first file, and remove it after their last. A start refuses a directory with
+//! a mark: it would serve a part of the data, the wrong data, or none.
+
+use std::path::Path;
+use std::{fs, io};
+
+use store::StoreError;
+
+/// Lists the files of a backup with their checksums.
+pub const MANIFEST: &str = "backup-manifest";
+/// The first file of an archive: the bytes of the files in its manifest.
+pub const SIZE: &str = "backup-size";
+/// The mark of a backup.
+pub const BACKUP_UNFINISHED: &str = "backup.unfinished";
+/// The folder in which a restore copies and verifies the files.
+pub const RESTORE_DRAFT: &str = "restore.tmp";
+/// The first mark of a restore. Nothing outside the draft has changed yet.
+pub const RESTORE_COPYING: &str = "restore.tmp/unfinished";
+/// The second mark: the present files move to the folder that it names.
+pub const RESTORE_REPLACING: &str = "restore.replacing";
+/// The third mark: the files of the draft move into the directory.
+pub const RESTORE_INSTALLING: &str = "restore.installing";
+
+/// Fails if a backup or a restore into `dir` has not finished. The error is no damage, so nothing repairs or replaces
+/// the files.
+pub fn refuse_unfinished(dir: &Path) -> Result<(), StoreError> {
+    let has = |name: &str| dir.join(name).exists();
+    let repeat = "a restore into it has not finished; repeat `troika restore`";
+    let text = if has(BACKUP_UNFINISHED) {
+        "a backup into it has not finished; repeat `troika backup`".to_owned()
+    } else if has(RESTORE_REPLACING) || has(RESTORE_INSTALLING) {
+        repeat.to_owned()
+    } else if has(RESTORE_DRAFT) && !has("node") {
+        format!("{repeat}, or delete its folder {RESTORE_DRAFT} to start without data")
+    } else if has(RESTORE_COPYING) {
+        format!("{repeat}, or delete its folder {RESTORE_DRAFT} to keep the data from before")
+    } else {
+        return Ok(());
+    };
+    let refusal = StoreError::Io {
+        file: String::new(),
+        what: "use",
+        source: io::Error::other(text),
+    };
+    Err(refusal.within(dir))
+}
+
+/// For whoever changes the files of a directory that may be a backup: its manifest no longer describes them.
+pub fn remove_manifest(dir: &Path) {
+    for name in [SIZE, MANIFEST] {
+        // If one stays, a restore from this directory is refused, and names it.
+        let _ = fs::remove_file(dir.join(name));
+    }
+}

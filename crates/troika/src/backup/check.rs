@@ -1,0 +1,89 @@
+//! Checks and finishes the files of a backup.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use engine::backup::{Index, make_single};
+use engine::offline::OfflineDataDir;
+use engine::{EngineError, EngineSettings};
+use store::{Disk, FileDisk, ReadOnlyDisk};
+use troika::backup_format::LogEnd;
+
+use super::error::{BackupError, store_error};
+use super::progress::Progress;
+
+fn damaged(dir: &Path, damage: impl ToString) -> BackupError {
+    BackupError::Damaged {
+        path: dir.into(),
+        damage: damage.to_string(),
+    }
+}
+
+fn open(dir: &Path, disk: Arc<dyn Disk>) -> Result<OfflineDataDir, BackupError> {
+    let mut directory = OfflineDataDir::inspect(dir, disk)?;
+    match directory.take_refusal() {
+        Some(refusal) => Err(refusal.within(dir).into()),
+        None => Ok(directory),
+    }
+}
+
+/// Checks that a server would start with the files of `disk`, which is `dir` or a view of it. It reads the checkpoint,
+/// its pages and the log after it, but no older entries.
+pub fn check_start(dir: &Path, disk: Arc<dyn Disk>, end: LogEnd) -> Result<(), BackupError> {
+    let directory = open(dir, disk)?;
+    let survey = directory.survey();
+    if let LogEnd::Member(index) = end {
+        let ranges = survey.segments.iter().flat_map(|row| &row.ranges);
+        let summaries = survey.checkpoints.iter().flat_map(|row| &row.contents);
+        let applied = summaries.flat_map(|it| &it.shards).map(|shard| shard.1);
+        let last = ranges.map(|range| range.2).chain(applied).max();
+        if last.map_or(0, |last| last.number()) < index {
+            return Err(EngineError::IncompleteBackup { index }.into());
+        }
+    }
+    let contents = directory.contents(&EngineSettings::default())?;
+    if contents.is_some_and(|contents| !contents.damaged.is_empty()) {
+        let slots = directory.damaged_pages().into_iter();
+        if let Some(damage) = slots.filter_map(|slot| survey.page(slot).err()).next() {
+            return Err(damaged(dir, damage));
+        }
+    }
+    Ok(())
+}
+
+/// For files without a manifest: checks every checksum, and that a server would start.
+pub fn verify(dir: &Path, progress: &Progress) -> Result<(), BackupError> {
+    progress.step("verifying", None);
+    let directory = open(dir, Arc::new(ReadOnlyDisk::new(dir)))?;
+    let mut counted_bytes = 0;
+    for step in directory.survey().verify() {
+        if let Some(damage) = step.damage {
+            return Err(damaged(dir, damage));
+        }
+        progress.set_total(Some(step.bytes_total));
+        progress.add(step.bytes_done.saturating_sub(counted_bytes));
+        counted_bytes = counted_bytes.max(step.bytes_done);
+    }
+    directory.contents(&EngineSettings::default())?;
+    Ok(())
+}
+
+/// Makes the copied log that of a single node that was stopped. It changes only the last segment, and may add others.
+pub fn finish_log(dir: &Path, end: LogEnd) -> Result<(), BackupError> {
+    let seal = || {
+        let sealed = store::seal_backup(Arc::new(FileDisk::for_owner(dir)));
+        let damage = sealed.map_err(store_error(dir))?.pop();
+        damage.map_or(Ok(()), |damage| Err(damaged(dir, damage)))
+    };
+    match end {
+        LogEnd::Sealed => Ok(()),
+        LogEnd::Open => seal(),
+        LogEnd::Member(index) => seal().and_then(|()| leave_cluster(dir, Index(index))),
+    }
+}
+
+/// Makes a member's files those of a single node whose log ends with entry `end`.
+pub fn leave_cluster(dir: &Path, end: Index) -> Result<(), BackupError> {
+    let made = make_single(Arc::new(FileDisk::for_owner(dir)), end);
+    Ok(made.map_err(|error| error.within(dir))?)
+}

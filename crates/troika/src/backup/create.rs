@@ -1,0 +1,316 @@
+//! Copies the files of a running server to a directory or into an archive.
+//!
+//! One pass reads each file, verifies its log entries, computes its checksum and writes it. Meanwhile another thread
+//! checks that a server would start with these files. The node id is written only after both have succeeded.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::stdout;
+use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+use std::{panic, thread};
+
+use config::earlier_dialect;
+use engine::copy_marks::{BACKUP_UNFINISHED, MANIFEST};
+use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk};
+use troika::backup_format::{ArchiveWriter, FileSum, LogEnd, Manifest, is_listable};
+
+use super::check::{check_start, finish_log};
+use super::directory_writer::{DirectoryWriter, Reserve, remove_entries};
+use super::earlier::EarlierBackup;
+use super::error::{BackupError, io_error, store_error};
+use super::held::HeldBackup;
+use super::listed_disk::ListedDisk;
+use super::progress::Progress;
+
+/// A backup that is being made.
+pub struct Backup<'a> {
+    pub data_dir: &'a Path,
+    pub held: &'a HeldBackup,
+    /// The server's disk alarm begins below this free space.
+    pub alarm_bytes: u64,
+    pub progress: &'a Progress,
+}
+
+#[derive(Default)]
+pub struct BackupSummary {
+    pub copied_bytes: u64,
+    /// Of the files that are shared with an earlier backup.
+    pub linked_bytes: u64,
+    pub warnings: Vec<String>,
+}
+
+enum Output<'a> {
+    Directory(&'a mut DirectoryWriter),
+    Archive(&'a mut ArchiveWriter<File>),
+}
+
+impl Output<'_> {
+    fn begin_file(&mut self, name: &str, bytes: u64) -> Result<(), BackupError> {
+        match self {
+            Output::Directory(writer) => writer.begin_file(name, bytes),
+            Output::Archive(writer) => writer.begin_file(name, bytes).map_err(BackupError::Output),
+        }
+    }
+
+    fn write(&mut self, chunk: &[u8]) -> Result<(), BackupError> {
+        match self {
+            Output::Directory(writer) => writer.write(chunk),
+            Output::Archive(writer) => writer.write(chunk).map_err(BackupError::Output),
+        }
+    }
+}
+
+impl Backup<'_> {
+    /// Writes an archive to standard output.
+    pub fn stream(&self) -> Result<BackupSummary, BackupError> {
+        // `Stdout` would search each chunk for line breaks.
+        let out = stdout().as_fd().try_clone_to_owned();
+        let out = File::from(out.map_err(BackupError::Output)?);
+        let metadata = out.metadata().map_err(BackupError::Output)?;
+        let (bytes, made_seconds) = (self.bytes()?, now_seconds());
+        if metadata.is_file() && self.shares_disk(&metadata) {
+            self.reserve(&metadata).check(self.data_dir, bytes)?;
+        }
+        let synced = out.try_clone().map_err(BackupError::Output)?;
+        let begun = ArchiveWriter::begin(out, made_seconds, bytes);
+        let mut writer = begun.map_err(BackupError::Output)?;
+        let mut summary = BackupSummary::default();
+        let files = self.copy(Output::Archive(&mut writer), None, &mut summary)?;
+        let manifest = Manifest {
+            made_seconds,
+            end: self.end(),
+            files,
+        };
+        writer.finish(&manifest).map_err(BackupError::Output)?;
+        if metadata.is_file() {
+            self.progress.step("syncing", None);
+            synced.sync_all().map_err(BackupError::Output)?;
+        }
+        Ok(summary)
+    }
+
+    /// Fills a directory that is new, empty, or left by a backup that was killed. A failure leaves it empty.
+    pub fn write_directory(
+        &self,
+        target: &Path,
+        since: Option<&Path>,
+    ) -> Result<BackupSummary, BackupError> {
+        let (disk, _lock) = claim(target)?;
+        let filled = self.fill(target, since);
+        if filled.is_err() {
+            remove_entries(target, is_written).map_err(io_error(target))?;
+        }
+        let unmarked = disk.remove(BACKUP_UNFINISHED);
+        let unmarked = unmarked.and_then(|()| disk.sync_dir(""));
+        filled.and_then(|summary| unmarked.map(|()| summary).map_err(io_error(target)))
+    }
+
+    fn fill(&self, target: &Path, since: Option<&Path>) -> Result<BackupSummary, BackupError> {
+        let mut summary = BackupSummary::default();
+        let made_seconds = now_seconds();
+        let opened = since.map(|since| EarlierBackup::open(since, target));
+        let mut earlier = opened.and_then(|it| it.map_err(|why| summary.warnings.push(why)).ok());
+        let metadata = fs::metadata(target).map_err(io_error(target))?;
+        let mut writer = DirectoryWriter::new(target, self.reserve(&metadata))?;
+        let shared = self.linkable().iter();
+        let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
+        let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
+        writer.check_space(self.bytes()?.saturating_sub(shared_bytes))?;
+        let output = Output::Directory(&mut writer);
+        let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
+        summary.warnings.extend(earlier.and_then(|it| it.warning()));
+        self.progress.step("syncing", None);
+        let files = writer.finish(|| {
+            finish_log(target, self.end())?;
+            self.finished_sums(target, copied)
+        })?;
+        let manifest = Manifest {
+            made_seconds,
+            end: LogEnd::Sealed,
+            files,
+        };
+        let disk = FileDisk::for_owner(target);
+        let written = joining::write_mark(&disk, MANIFEST, manifest.encode().as_bytes());
+        written.map_err(store_error(target))?;
+        Ok(summary)
+    }
+
+    /// Returns the sums of all files.
+    fn copy(
+        &self,
+        mut output: Output<'_>,
+        mut earlier: Option<&mut EarlierBackup>,
+        summary: &mut BackupSummary,
+    ) -> Result<BTreeMap<String, FileSum>, BackupError> {
+        let Backup { data_dir, held, .. } = *self;
+        self.progress.step("copying", Some(self.bytes()?));
+        let mut sums = BTreeMap::new();
+        if earlier_dialect::comes_from_it(data_dir) {
+            output.begin_file(earlier_dialect::MARK, 0)?;
+            sums.insert(earlier_dialect::MARK.to_owned(), FileSum::default());
+        }
+        let Some((node, files)) = held.files.split_last() else {
+            return Ok(sums);
+        };
+        let (listed, end) = (Arc::new(ListedDisk::new(data_dir, &held.files)), self.end());
+        let linkable = self.linkable().len();
+        let copied = thread::scope(|scope| {
+            let check = scope.spawn(move || check_start(data_dir, listed, end));
+            for (place, file) in files.iter().enumerate() {
+                let earlier = earlier.as_deref_mut().filter(|_| place < linkable);
+                let sum = self.transfer(file, &mut output, earlier, summary)?;
+                sums.insert(file.name.clone(), sum);
+                // The check opens each segment, too.
+                held.release(if check.is_finished() { place + 1 } else { 0 })?;
+            }
+            self.progress.step("checking", None);
+            let checked = check.join();
+            checked.unwrap_or_else(|panic| panic::resume_unwind(panic))
+        });
+        // If the server has ended the backup, that explains a missing or changed file.
+        held.release(files.len())?;
+        copied?;
+        let sum = self.transfer(node, &mut output, None, summary)?;
+        sums.insert(node.name.clone(), sum);
+        Ok(sums)
+    }
+
+    /// Links or copies one file.
+    fn transfer(
+        &self,
+        file: &BackupFile,
+        output: &mut Output<'_>,
+        earlier: Option<&mut EarlierBackup>,
+        summary: &mut BackupSummary,
+    ) -> Result<FileSum, BackupError> {
+        let data_dir = self.data_dir;
+        let open = || {
+            let opened = BackupFileReader::verifying(&ReadOnlyDisk::new(data_dir), file);
+            opened.map_err(store_error(data_dir))
+        };
+        let (mut shown_bytes, name) = (0, &file.name);
+        // A file that could not be linked is read twice, and shown once.
+        let mut show = |read_bytes: u64| {
+            self.held.note_progress();
+            self.progress.add(read_bytes.saturating_sub(shown_bytes));
+            shown_bytes = shown_bytes.max(read_bytes);
+        };
+        if let Some(earlier) = earlier.filter(|earlier| earlier.may_have(file))
+            && let Some(sum) = earlier.link(name, data_dir, open()?, &mut show)?
+        {
+            summary.linked_bytes += sum.bytes;
+            return Ok(sum);
+        }
+        let (mut reader, mut sum) = (open()?, FileSum::default());
+        output.begin_file(name, reader.bytes())?;
+        while let Some(chunk) = reader.next_chunk().map_err(store_error(data_dir))? {
+            sum.add(chunk);
+            output.write(chunk)?;
+            show(sum.bytes);
+        }
+        summary.copied_bytes += sum.bytes;
+        Ok(sum)
+    }
+
+    /// The sums after [`finish_log`], which has changed, added or removed the last segments.
+    fn finished_sums(
+        &self,
+        target: &Path,
+        mut copied: BTreeMap<String, FileSum>,
+    ) -> Result<BTreeMap<String, FileSum>, BackupError> {
+        for file in &self.held.files[self.linkable().len()..] {
+            copied.remove(&file.name);
+        }
+        let disk = ReadOnlyDisk::new(target);
+        let mark = copied.remove_entry(earlier_dialect::MARK);
+        let mut sum_of = |file: BackupFile| {
+            if let Some(known) = copied.remove_entry(&file.name) {
+                return Ok(known);
+            }
+            let (mut reader, mut sum) =
+                (BackupFileReader::plain(&disk, &file)?, FileSum::default());
+            while let Some(chunk) = reader.next_chunk()? {
+                sum.add(chunk);
+            }
+            Ok((file.name, sum))
+        };
+        let files = store::unused_files(&disk).map_err(store_error(target))?;
+        let sums = files.into_iter().map(&mut sum_of).chain(mark.map(Ok));
+        sums.collect::<Result<_, _>>().map_err(store_error(target))
+    }
+
+    /// The first files: all segments but the last, which no later step changes.
+    fn linkable(&self) -> &[BackupFile] {
+        let files = &self.held.files;
+        let segments = files.iter().filter(|file| file.name.starts_with("log/"));
+        &files[..segments.count().saturating_sub(1)]
+    }
+
+    /// The size of all files.
+    fn bytes(&self) -> Result<u64, BackupError> {
+        let size = |file: &BackupFile| {
+            let path = self.data_dir.join(&file.name);
+            let metadata = fs::metadata(&path).map_err(io_error(&path))?;
+            Ok(metadata.len().min(file.bytes))
+        };
+        self.held.files.iter().map(size).sum()
+    }
+
+    fn end(&self) -> LogEnd {
+        self.held.begun.end.map_or(LogEnd::Open, LogEnd::Member)
+    }
+
+    fn shares_disk(&self, target: &fs::Metadata) -> bool {
+        fs::metadata(self.data_dir).is_ok_and(|data| data.dev() == target.dev())
+    }
+
+    /// A backup on the server's own disk must not cause the disk alarm.
+    fn reserve(&self, target: &fs::Metadata) -> Reserve {
+        if !self.shares_disk(target) {
+            return Reserve::NONE;
+        }
+        Reserve {
+            bytes: self.alarm_bytes,
+            advice: "a backup on the server's disk would block its publishers, so choose another disk",
+        }
+    }
+}
+
+/// Marks the directory as that of an unfinished backup, and removes what a killed one has left. The mark is also a
+/// lock, because two servers can have the same target.
+fn claim(target: &Path) -> Result<(FileDisk, Arc<dyn DataDirLock>), BackupError> {
+    let disk = FileDisk::for_owner(target);
+    disk.create_dir("").map_err(io_error(target))?;
+    let not_empty = || BackupError::NotEmpty {
+        path: target.into(),
+    };
+    let mut entries = fs::read_dir(target).map_err(io_error(target))?;
+    if entries.next().is_some() && !target.join(BACKUP_UNFINISHED).exists() {
+        return Err(not_empty());
+    }
+    let lock = disk
+        .lock(BACKUP_UNFINISHED)
+        .map_err(|error| match error.kind() {
+            std::io::ErrorKind::WouldBlock => not_empty(),
+            _ => io_error(target)(error),
+        })?;
+    let cleared = disk.sync_dir("");
+    let cleared = cleared.and_then(|()| remove_entries(target, is_written));
+    cleared.map_err(io_error(target))?;
+    Ok((disk, lock))
+}
+
+/// Whether a backup writes a file or folder of this name, apart from its mark.
+fn is_written(name: &str) -> bool {
+    let name = name.strip_suffix(".tmp").unwrap_or(name);
+    is_listable(name) || ["log", "lock", MANIFEST].contains(&name)
+}
+
+fn now_seconds() -> u32 {
+    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    u32::try_from(since_epoch.as_secs()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,69 @@
+//! Why a backup or a restore fails.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use api::client::ControlClientError;
+use cli::failure::CommandFailure;
+use engine::EngineError;
+use indicatif::DecimalBytes;
+use store::StoreError;
+use troika::backup_format::{ArchiveError, ManifestError};
+
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error(transparent)]
+    Control(#[from] ControlClientError),
+    #[error(transparent)]
+    Server(#[from] EngineError),
+    #[error("the archive is refused, because {0}")]
+    Archive(#[from] ArchiveError),
+    #[error("the backup in {} is refused, because {source}", path.display())]
+    Manifest {
+        path: PathBuf,
+        source: ManifestError,
+    },
+    #[error("{} is not empty", path.display())]
+    NotEmpty { path: PathBuf },
+    #[error("{} has data already; --replace moves it to {}", path.display(), path.join(super::restore::REPLACED).display())]
+    HasData { path: PathBuf },
+    #[error("{} is damaged: {damage}", path.display())]
+    Damaged { path: PathBuf, damage: String },
+    #[error("{} needs {} of free space, and has {}; {advice}", path.display(), DecimalBytes(*needed_bytes), DecimalBytes(*free_bytes))]
+    NoSpace {
+        path: PathBuf,
+        needed_bytes: u64,
+        free_bytes: u64,
+        advice: &'static str,
+    },
+    #[error("cannot write the archive: {0}")]
+    Output(io::Error),
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{0}")]
+    Usage(&'static str),
+}
+
+pub fn io_error(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
+    move |source| BackupError::Io {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+pub fn store_error(path: &Path) -> impl FnOnce(StoreError) -> BackupError {
+    move |error| BackupError::Server(error.within(path).into())
+}
+
+impl From<BackupError> for CommandFailure {
+    fn from(error: BackupError) -> CommandFailure {
+        match error {
+            BackupError::Control(error) => error.into(),
+            BackupError::Usage(text) => CommandFailure {
+                text: text.to_owned(),
+                exit_code: 2,
+            },
+            _ => error.to_string().into(),
+        }
+    }
+}
