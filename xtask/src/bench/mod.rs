@@ -20,6 +20,7 @@
 mod activemq_features;
 mod amqp10;
 mod backlog;
+mod backup;
 mod bridges;
 mod bystander;
 mod cluster;
@@ -69,7 +70,7 @@ pub const USAGE: &str =
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [scale] [traces] [replay] [limit]
                          [lean] [latency] [replication] [failover] [machines] [space] [bystander] [elections]
-                         [peer --address IP:PORT --pid N [--name TEXT]]
+                         [backup] [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--warmup-max N] [--starts N] [--troika FILE] [--baseline FILE] [--packaged FILE] [--scale X]";
 
@@ -78,8 +79,8 @@ pub const HELP: &str =
         more machines, bridges, cores (scale), memory, the operator's jobs, beside a bare program (limit),
         at fixed rates (latency): all of these if none is named; writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, replay, routing, instructions, logins, space, bystander (a small client beside
-        a big one) and elections (the same loads on three nodes)
+        printed, amqp-features, replay, routing, instructions, logins, space, backup (needs 16 GB of disk),
+        bystander (a small client beside a big one) and elections (the same loads on three nodes)
         --scale X    for these two: 1 is a million messages, 50,000 queues and 10,000 clients (1)
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --name X     the peer's product and version; without it, its results are only printed
@@ -134,6 +135,8 @@ pub enum BenchSubject {
     Backlog,
     /// How disk and memory follow the messages.
     Space,
+    /// Backup and restore beside `cp`.
+    Backup,
     /// What a small client notices of a big one.
     Bystander,
     /// Whether a big client causes an election.
@@ -152,7 +155,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 31] = [
+    const ALL: [BenchSubject; 32] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -175,6 +178,7 @@ impl BenchSubject {
         BenchSubject::Memory,
         BenchSubject::Backlog,
         BenchSubject::Space,
+        BenchSubject::Backup,
         BenchSubject::Bystander,
         BenchSubject::Elections,
         BenchSubject::Routing,
@@ -196,6 +200,7 @@ impl BenchSubject {
                 | BenchSubject::Instructions
                 | BenchSubject::Logins
                 | BenchSubject::Space
+                | BenchSubject::Backup
                 | BenchSubject::Bystander
                 | BenchSubject::Elections
         )
@@ -225,6 +230,7 @@ impl BenchSubject {
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
             BenchSubject::Space => "space",
+            BenchSubject::Backup => "backup",
             BenchSubject::Bystander => "bystander",
             BenchSubject::Elections => "elections",
             BenchSubject::Routing => "routing",
@@ -434,7 +440,8 @@ fn number(word: &str, value: &str) -> Result<u64, String> {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = BenchPlan::parse(words)?;
-    if plan.subjects.contains(&BenchSubject::Space) || plan.has_scenes() {
+    let in_namespaces = [BenchSubject::Space, BenchSubject::Backup];
+    if in_namespaces.iter().any(|it| plan.subjects.contains(it)) || plan.has_scenes() {
         // It may start this program again, so it precedes all measurements.
         conformance::toolchain::rights::acquire()?;
     }
@@ -467,6 +474,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Space => space::run(&plan)?,
+            BenchSubject::Backup => backup::run(&plan)?,
             BenchSubject::Bystander | BenchSubject::Elections => bystander::run(subject, &plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,

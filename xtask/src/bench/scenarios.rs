@@ -76,6 +76,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Space
+        | BenchSubject::Backup
         | BenchSubject::Bystander
         | BenchSubject::Elections
         | BenchSubject::Limit
@@ -312,6 +313,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Operator
         | BenchSubject::Backlog
         | BenchSubject::Space
+        | BenchSubject::Backup
         | BenchSubject::Bystander
         | BenchSubject::Elections
         | BenchSubject::Limit

@@ -12,6 +12,7 @@
 //! get the time that they leave.
 //! All tests use the same unoptimized server. With `--long`, scenarios and packages use a release build.
 
+mod backups;
 mod container_trials;
 mod failures;
 mod last_release;

@@ -9,7 +9,7 @@ use conformance::toolchain::{self, PrerequisiteError, rights, system};
 
 use super::container_trials::{self, TrialNeed};
 use super::phases::{PhasePriority, TestPhase};
-use super::{last_release, seeds};
+use super::{backups, last_release, seeds};
 use crate::{apple, bench, console, hot_functions, lint, package};
 
 enum PartCheck {
@@ -75,7 +75,7 @@ impl TestPart {
 }
 
 /// Without the trials of containers.
-pub static ALL: [TestPart; 13] = [
+pub static ALL: [TestPart; 15] = [
     // A registry closes the connections of a download that gets too little processor time.
     TestPart {
         priority: PhasePriority::Normal,
@@ -95,6 +95,19 @@ pub static ALL: [TestPart; 13] = [
         needs_root: true,
         tier: Tier::All,
         ..TestPart::new("packages RPM", package::check_rpm)
+    },
+    TestPart {
+        priority: PhasePriority::Normal,
+        needs_server: true,
+        needs: &[Namespaces, Tool(system::PYTHON)],
+        tier: Tier::All,
+        ..TestPart::new("backups in S3", backups::in_s3)
+    },
+    TestPart {
+        needs_server: true,
+        needs: &[Namespaces, Tool(system::PYTHON), Tool(system::STRACE)],
+        tier: Tier::All,
+        ..TestPart::new("backups killed at each step", backups::killed)
     },
     TestPart {
         tier: Tier::All,

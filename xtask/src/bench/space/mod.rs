@@ -3,7 +3,7 @@
 //!
 //! Caveats: each figure is from one run. The small disk is in memory. Only bodies count as live bytes.
 
-mod server;
+pub(super) mod server;
 
 use std::path::Path;
 use std::thread;

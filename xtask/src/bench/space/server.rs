@@ -137,6 +137,11 @@ impl SpaceServer {
         Ok(bytes)
     }
 
+    /// The folder with `data`. Only the server sees what a small disk has there.
+    pub fn disk_dir(&self) -> PathBuf {
+        self.dir.join("disk")
+    }
+
     fn disk(&self) -> PathBuf {
         format!("/proc/{}/root{}/disk", self.holder.id(), self.dir.display()).into()
     }
