@@ -737,7 +737,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "short_cookie" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
 
 export interface FlowEdge {
   from: string;
@@ -904,6 +904,12 @@ export interface HeldMemory {
 
 /** Why a queue keeps no history. */
 export type HistoryAbsence = "not_configured" | "not_durable" | "stream";
+
+/** Bridges, registrations, timers and expiry wait for `troika hold release`. */
+export interface HoldStatus {
+  /** The time of the restore. */
+  since_ms: number;
+}
 
 export interface HoldingConnection {
   address: string;
@@ -2572,6 +2578,8 @@ export interface ServerStatus {
   environment: RabbitEnvironment;
   exchanges: number;
   groups: number;
+  /** Absent unless the server is held since a restore. */
+  hold?: HoldStatus;
   /** An operator has suspended the listeners. */
   is_suspended: boolean;
   listeners: ListenerStatus[];

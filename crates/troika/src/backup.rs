@@ -30,6 +30,7 @@ use indicatif::DecimalBytes;
 use store::{Disk, FileDisk};
 use terminal::say::{complain, complain_plainly, say};
 
+use crate::hold;
 use create::{Backup, BackupSummary};
 use error::BackupError;
 use held::{HeldBackup, WithoutLeader};
@@ -78,6 +79,9 @@ pub struct RestoreOptions {
     /// Move existing data to the subdirectory `replaced`
     #[arg(long)]
     replace: bool,
+    /// Start no bridge, registration or timer, and let nothing expire, until `troika hold release`
+    #[arg(long)]
+    hold: bool,
 }
 
 pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
@@ -142,6 +146,7 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
 
 pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
+    let config = hold::next_config(options.config.as_deref());
     let destination = Destination {
         data_dir: &data_dir,
         present: if options.replace {
@@ -149,12 +154,18 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
         } else {
             PresentData::Refuse
         },
-        alarm_bytes: alarm_bytes(options.config.as_deref()),
+        alarm_bytes: config.limits.disk_free_bytes,
     };
     let source = Source::open(&options.backup)?;
     let progress = Progress::start();
-    let bytes = restore::restore(source, &destination, &progress, &mut |_, _| Ok(()))?;
+    let bytes = restore::restore(source, &destination, &progress, &mut |draft, _| {
+        if options.hold {
+            hold::set(draft, &config)?;
+        }
+        Ok(())
+    })?;
     drop(progress);
+    hold::report(&data_dir, &config);
     let shown = data_dir.display();
     say!("verified and restored {bytes} bytes in {shown}; start the server now");
     let working_bytes = destination.working_bytes();
@@ -173,7 +184,7 @@ fn is_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-/// `limits.disk_free_bytes`. With `--data-dir`, neither command needs a valid configuration.
+/// `limits.disk_free_bytes`. With `--data-dir`, a backup needs no valid configuration.
 fn alarm_bytes(config: Option<&Path>) -> u64 {
     let config: ServerConfig = cli::local_config::server_config(config).unwrap_or_default();
     config.limits.disk_free_bytes

@@ -7,6 +7,8 @@ mod frontends;
 pub mod machine_address;
 mod meeting;
 
+pub use activemq_settings::networks;
+
 use std::any::Any;
 use std::rc::Rc;
 

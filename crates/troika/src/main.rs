@@ -19,6 +19,7 @@ mod detach;
 #[cfg(test)]
 mod documents;
 mod help;
+mod hold;
 mod import;
 mod inspect;
 mod memory;
@@ -123,6 +124,8 @@ enum Verb {
     Import(import::ImportOptions),
     Backup(backup::BackupOptions),
     Restore(backup::RestoreOptions),
+    #[command(subcommand)]
+    Hold(OnServer<cli::HoldVerb>),
     Certificates(certificates::CertificatesOptions),
     /// Ask for a password and print its hash, for `password_hash` in the configuration
     HashPassword,
@@ -248,6 +251,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Transaction(verb)) => verb.run(cli::change_transaction)?,
         Some(Verb::Table(verb)) => verb.run(cli::change_table)?,
         Some(Verb::Parameter(verb)) => verb.run(cli::change_parameter)?,
+        Some(Verb::Hold(verb)) => verb.run(cli::change_hold)?,
         Some(Verb::Definitions(verb)) => verb.run(cli::definitions)?,
         Some(Verb::Migrate(verb)) => cli::migrate(verb)?,
         Some(Verb::User(verb)) => verb.run(cli::change_user)?,

@@ -168,6 +168,7 @@ impl ChangedObject {
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::Stream(_)
+            | ChangeRequest::ReleaseHold
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
             | ChangeRequest::CloseClients { .. }

@@ -161,7 +161,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::DataOnNoVolume | FindingCode::DataUnused | FindingCode::LogDamaged => {
             return None;
         }
-        FindingCode::ShortCookie | FindingCode::DiskStalled => return None,
+        FindingCode::Held | FindingCode::ShortCookie | FindingCode::DiskStalled => return None,
         FindingCode::NameServerFault | FindingCode::Other => return None,
     })
 }

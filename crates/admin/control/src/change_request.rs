@@ -209,6 +209,7 @@ impl ControlState {
             ChangeRequest::DeleteParameter { name } => {
                 parameters::delete(handle, &self.default_parameters, name).map(done)
             }
+            ChangeRequest::ReleaseHold => crate::hold::release(handle).map(lost),
             ChangeRequest::Bridge(change) => crate::bridges::change(handle, change).map(warned),
             ChangeRequest::CommitTransaction { xid } => {
                 transactions::decide(handle, xid, TransactionDecision::Commit).map(done)

@@ -48,6 +48,8 @@ const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 86_400);
 enum Harm {
     /// No client, or no publisher, can work.
     ClientsBlocked,
+    /// The hold of a restore, which explains other findings. Only a node's own findings have it.
+    Held,
     /// The cluster has less to spare: the next failure may stop every client.
     ClusterDegraded,
     MessagesLost,
@@ -94,6 +96,11 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         row: Finding::new(FindingCode::LogDamaged, text),
     }));
     found.extend(panics::recent(handle)?);
+    let held = crate::hold::finding(&handle.ask(InAnyRole(TakeTopology))?);
+    found.extend(held.map(|row| RankedFinding {
+        harm: Harm::Held,
+        row,
+    }));
     found.extend(certificates(&state.tls));
     found.extend(state.image.iter().flat_map(volumes));
     found.extend(state.short_cookie.iter().map(|text| RankedFinding {

@@ -56,6 +56,7 @@ mod forwarding;
 mod frontends;
 mod group_offsets;
 mod groups;
+mod hold;
 pub mod kinds;
 pub mod lists;
 mod login_check;

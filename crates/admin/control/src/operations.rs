@@ -305,6 +305,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         }
         ChangeRequest::SetParameter { name, .. } => global("set parameter", name),
         ChangeRequest::DeleteParameter { name } => global("delete parameter", name),
+        ChangeRequest::ReleaseHold => global("release hold", ""),
         ChangeRequest::Send(_)
         | ChangeRequest::MoveMessages { .. }
         | ChangeRequest::RetryMessages(_)

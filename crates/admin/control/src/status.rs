@@ -48,6 +48,7 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         disk_free_limit_bytes: limits.disk_free_bytes,
         disk: state.handle.ask(MeasureDisk)?,
         is_suspended: overview.ports.is_suspended,
+        hold: crate::hold::status(&topology),
         connections: overview.connections,
         vhosts: 0,
         queues: 0,

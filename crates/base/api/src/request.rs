@@ -314,6 +314,8 @@ pub enum ChangeRequest {
     DeleteParameter {
         name: String,
     },
+    /// Starts what waits since a restore with a hold.
+    ReleaseHold,
     /// Changes a shovel, an upstream or a network connector.
     Bridge(BridgeChange),
     /// Commits a prepared XA transaction in place of its transaction manager.

@@ -1,6 +1,7 @@
 //! The index entry that a queue or partition keeps for each message: 16 bytes that locate the
 //! message in the log, and decide about expiry and tags without reading it.
 
+use crate::hold::Hold;
 use crate::id::{Index, MessageRef, Millis, ShardId};
 use crate::streams::{PackedMessages, PackedPlace};
 
@@ -221,8 +222,8 @@ impl IndexEntry {
         ))
     }
 
-    pub fn has_expired(self, now: Millis) -> bool {
-        self.expires(now).is_some_and(|at| at <= now)
+    pub fn has_expired(self, now: Millis, hold: Hold) -> bool {
+        self.expires(now).is_some_and(|at| at <= now) && !hold.is_on()
     }
 
     pub fn to_bytes(self) -> [u8; 16] {
@@ -286,7 +287,7 @@ mod tests {
             let expires = Millis(now.0 - ago);
             let (flags, aux) = IndexEntry::expiring(EntryFlags::PERSISTENT, expires, now);
             let entry = IndexEntry::new(Index(1), 0, flags, 1, aux);
-            assert!(entry.has_expired(now) && flags.has(EntryFlags::PERSISTENT));
+            assert!(entry.has_expired(now, Hold::Off) && flags.has(EntryFlags::PERSISTENT));
             assert_eq!(flags.has(EntryFlags::ZERO_TTL), at_once, "{ago} ms ago");
         }
         let (flags, _) = IndexEntry::expiring(EntryFlags::default(), now.plus(1), now);
@@ -307,8 +308,8 @@ mod tests {
                 at >= now.plus(life) && at.since(now.plus(life)) < unit,
                 "life {life}"
             );
-            assert!(!entry.has_expired(now.plus(life - 1)));
-            assert!(entry.has_expired(now.plus(life + unit)));
+            assert!(!entry.has_expired(now.plus(life - 1), Hold::Off));
+            assert!(entry.has_expired(now.plus(life + unit), Hold::Off));
         }
     }
 }

@@ -46,6 +46,7 @@ pub mod event;
 pub mod exhaustion;
 pub mod filter;
 pub mod hand_off;
+pub mod hold;
 pub mod id;
 pub mod index_entry;
 pub mod late_bodies;

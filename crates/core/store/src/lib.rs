@@ -175,6 +175,7 @@ pub use member::{MemberRecord, WitnessedEntry};
 pub use page_file::PAGE_BYTES;
 pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use recovery::CutEnd;
+pub use recovery::writer_age::MARK as EARLIER_WRITER_MARK;
 pub use replay::LogReplay;
 pub use replay_pages::ReplayPages;
 pub use rewrite::{

@@ -14,7 +14,7 @@ mod checked_log;
 mod cut_end;
 mod known_segments;
 mod sequences;
-mod writer_age;
+pub(crate) mod writer_age;
 
 use std::sync::Arc;
 

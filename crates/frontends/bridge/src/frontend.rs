@@ -1,6 +1,7 @@
 //! The front end of all bridges. It passes each call to the link that owns the session.
 
 use broker::event::Event;
+use broker::hold::Hold;
 use broker::id::{Millis, NamespaceId, SessionId};
 use broker::topology::TopologyFact;
 use gateway::bridges::{
@@ -104,6 +105,9 @@ impl Frontend for BridgeFrontend {
             self.shovels.topology_changed(fact, &mut self.links, cx);
             self.static_shovels.topology_changed(fact, &mut self.links);
             self.federation.topology_changed(fact, &mut self.links);
+            if Hold::is_released_by(fact) {
+                self.links.touch_all();
+            }
         }
     }
 

@@ -256,6 +256,10 @@ impl BridgeLinks {
 
     pub(crate) fn alarms_changed(&mut self, alarms: Alarms) {
         self.shared.alarms = alarms;
+        self.touch_all();
+    }
+
+    pub(crate) fn touch_all(&mut self) {
         for key in Vec::from_iter(self.keys.values().copied()) {
             self.touch(key);
         }

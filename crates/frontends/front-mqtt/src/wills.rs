@@ -51,7 +51,7 @@ const OVERHEAD_BYTES: usize = 256;
 const DECISIONS_BYTES: usize = 2048;
 /// A due will waits this long for a backend. Then the last decision counts.
 const ANSWER_WAIT_MS: u64 = 5000;
-/// While the disk is full, a due will is tried again after this time.
+/// While the disk is full or the server is held, a due will is tried again after this time.
 const RETRY_MS: u64 = 1000;
 const PAGE_MAX: u32 = 128;
 /// The keys of the notes of users who have their tags, or all their rights, from their login.
@@ -155,7 +155,7 @@ pub(crate) enum WillWait {
     Delay(QueueId),
     /// For its client, which may be well: the last lead has ended, or an alarm has blocked the connection.
     Return { delay_end: SteadyTime },
-    /// It is due, and waits only while the disk is full.
+    /// It is due, and waits only while the disk is full or the server is held.
     Space,
     /// It is due, and waits for the backend's answer to this connection.
     Answer(SessionId),
@@ -359,13 +359,14 @@ impl MqttScope<'_, '_> {
 
     /// Publishes a will as soon as the disk has room for it, and its user's backend has renewed an old decision.
     pub fn will_due(&mut self, session: SessionId, client: MqttClientKey, orphan: OrphanedWill) {
-        let (wait_ms, wait) = if self.shell.alarms_in(client.0).disk {
-            (RETRY_MS, WillWait::Space)
-        } else if let Some(author) = self.ask_about(&client, &orphan) {
-            (ANSWER_WAIT_MS, WillWait::Answer(author))
-        } else {
-            return self.publish_will(session, &client, orphan);
-        };
+        let (wait_ms, wait) =
+            if self.shell.alarms_in(client.0).disk || self.cx.topology.hold().is_on() {
+                (RETRY_MS, WillWait::Space)
+            } else if let Some(author) = self.ask_about(&client, &orphan) {
+                (ANSWER_WAIT_MS, WillWait::Answer(author))
+            } else {
+                return self.publish_will(session, &client, orphan);
+            };
         let due = self.cx.steady_now().plus(wait_ms);
         let orphan = OrphanedWill { wait, ..orphan };
         self.shared.wills.insert(client, due, orphan);

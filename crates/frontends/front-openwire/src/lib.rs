@@ -290,9 +290,8 @@ impl Service for OpenwireFrontend {
                 self.shared.networks.forget_queue(*id);
             }
             TopologyFact::ComponentParameterSet { .. }
-            | TopologyFact::ComponentParameterRemoved { .. } => {
-                self.shared.networks.parameters_changed()
-            }
+            | TopologyFact::ComponentParameterRemoved { .. }
+            | TopologyFact::ParameterRemoved { .. } => self.shared.networks.parameters_changed(),
             TopologyFact::AddressSet { .. }
             | TopologyFact::AddressRemoved { .. }
             | TopologyFact::Bound { .. }
@@ -311,8 +310,7 @@ impl Service for OpenwireFrontend {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
-            | TopologyFact::ParameterSet { .. }
-            | TopologyFact::ParameterRemoved { .. } => {}
+            | TopologyFact::ParameterSet { .. } => {}
         }
     }
 

@@ -32,6 +32,7 @@ pub mod damage_report;
 mod disk_shortage;
 mod error;
 mod eviction;
+pub mod hold;
 mod inflated_sizes;
 mod lead;
 mod lookup;

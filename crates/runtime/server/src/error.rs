@@ -84,6 +84,11 @@ pub enum ServerError {
     LeadEnded(#[from] LoopEnded),
     #[error("{0}")]
     Replication(String),
+    #[error(
+        "this data is held since a restore, and with {0} it would contact the other brokers of its name; start it as a \
+         single broker until `troika hold release`"
+    )]
+    Held(&'static str),
     #[error("cluster.secret_file: {0}")]
     Secret(#[from] LinkSecretError),
     #[error(

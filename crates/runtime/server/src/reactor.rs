@@ -38,6 +38,7 @@ pub mod frontend_panics;
 mod grpc;
 mod handshakes;
 mod held_clients;
+mod holding;
 mod hosts;
 mod lead;
 mod limits;
@@ -112,6 +113,7 @@ pub(crate) use operated::OperatedState;
 pub use ports::PortClosures;
 use routing::ClientRouting;
 
+pub use holding::HELD;
 pub(crate) use lead::LeadSettings;
 
 /// Wakes the reactor. Connections use the number of their slot as token.
@@ -171,6 +173,8 @@ pub(crate) struct Reactor {
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
     is_renewing_lead: bool,
+    /// The last lead has begun under a hold whose release is not noticed yet.
+    is_held: bool,
     containment: PanicContainment,
     /// `None` on a single node.
     cluster: Option<ClusterNode>,
@@ -271,6 +275,7 @@ impl Reactor {
             routing: ClientRouting::default(),
             phase: LeadPhase::Absent,
             is_renewing_lead: false,
+            is_held: false,
             containment: PanicContainment::default(),
             cluster,
             replication: None,

@@ -9,7 +9,7 @@ mod scheduler;
 use config::activemq::ActivemqConfig;
 use jms::{ActivemqSettings, SystemLimits};
 
-pub(crate) use networks::networks;
+pub use networks::networks;
 
 pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
     ActivemqSettings {

@@ -11,7 +11,7 @@ use gateway::bridges::Password;
 use gateway::dial::{Endpoint, EndpointTls, MulticastGroup};
 use gateway::frontend::Protocol;
 
-pub(crate) fn networks(config: &ActivemqConfig) -> NetworkSettings {
+pub fn networks(config: &ActivemqConfig) -> NetworkSettings {
     let discovery = config.discovery_uri.as_deref();
     NetworkSettings {
         connectors: config.network_connectors.iter().map(connector).collect(),

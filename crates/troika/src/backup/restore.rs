@@ -214,7 +214,7 @@ fn install(disk: &dyn Disk, draft: &Path) -> io::Result<()> {
         disk.create_dir(folder)?;
         for name in disk.list(&format!("{RESTORE_DRAFT}/{folder}"))? {
             let name = format!("{folder}/{name}");
-            if *folder != "log" || is_backup_file(&name) {
+            if *folder != "log" || is_backup_file(&name) || name == store::EARLIER_WRITER_MARK {
                 move_in(&name)?;
             }
         }

@@ -4,7 +4,8 @@
 //! address, only their operator can help, and the start fails. A member of a cluster keeps running: the others need it.
 //!
 //! A thread asks the control socket, which also answers for the leader of a cluster. A slave is listed only when it
-//! has a copy, and its master may be started later. So its boot line waits only briefly.
+//! has a copy, and its master may be started later. So its boot line waits only briefly. That of a held broker
+//! does not wait.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -73,6 +74,13 @@ fn wait_until_listed(config: &ServerConfig) -> Result<(), String> {
         let Some(diagnosis) = diagnose(&config.data_dir.0) else {
             continue;
         };
+        if diagnosis
+            .findings
+            .iter()
+            .any(|it| it.code == FindingCode::Held)
+        {
+            return Ok(());
+        }
         let faults = diagnosis
             .findings
             .iter()

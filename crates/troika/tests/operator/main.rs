@@ -33,6 +33,7 @@ mod forced_cleaning;
 mod formation;
 mod forwarding;
 mod grpc;
+mod hold;
 mod holding_consumer;
 mod http;
 mod ignored;

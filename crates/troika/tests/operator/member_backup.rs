@@ -10,27 +10,27 @@ use crate::control::{done, fails, troika, warnings};
 use crate::server::{OperatorServer, free_address};
 use crate::waiting::Polling;
 
-struct BackedUpMember {
-    dir: PathBuf,
+pub struct BackedUpMember {
+    pub dir: PathBuf,
     name: String,
-    server: Option<OperatorServer>,
+    pub server: Option<OperatorServer>,
 }
 
 impl BackedUpMember {
     /// Null while the server opens its directory again.
-    fn json(&self, words: &str) -> Value {
+    pub fn json(&self, words: &str) -> Value {
         let output = troika(&self.dir, &format!("{words} --json"));
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
     /// Only the leader does what needs a lead.
-    fn does(&self, words: &str) -> bool {
+    pub fn does(&self, words: &str) -> bool {
         troika(&self.dir, words).status.success()
     }
 }
 
 /// Repeats the check, because a busy machine can cause an election at any time.
-fn until<T>(members: &[BackedUpMember], mut check: impl FnMut() -> Option<T>) -> T {
+pub fn until<T>(members: &[BackedUpMember], mut check: impl FnMut() -> Option<T>) -> T {
     let polling = Polling::start();
     loop {
         if let Some(found) = check() {
@@ -42,8 +42,21 @@ fn until<T>(members: &[BackedUpMember], mut check: impl FnMut() -> Option<T>) ->
     }
 }
 
+/// None of them runs yet.
+pub fn three(root: &Path) -> [BackedUpMember; 3] {
+    fs::write(root.join("secret"), "the secret of this test").unwrap();
+    ["a", "b", "c"].map(|name| {
+        fs::create_dir(root.join(name)).unwrap();
+        BackedUpMember {
+            dir: root.join(name),
+            name: free_address().to_string(),
+            server: None,
+        }
+    })
+}
+
 /// Returns the id of their cluster, once all vote.
-fn start_all(members: &mut [BackedUpMember]) -> Value {
+pub fn start_all(members: &mut [BackedUpMember]) -> Value {
     let names: Vec<_> = members.iter().map(|member| &*member.name).collect();
     let nodes = names.join(",");
     for member in &mut *members {
@@ -81,15 +94,7 @@ fn restored(backup: &Path) -> Vec<u64> {
 fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
-    fs::write(root.join("secret"), "the secret of this test").unwrap();
-    let mut members = ["a", "b", "c"].map(|name| {
-        fs::create_dir(root.join(name)).unwrap();
-        BackedUpMember {
-            dir: root.join(name),
-            name: free_address().to_string(),
-            server: None,
-        }
-    });
+    let mut members = three(root);
     let first = start_all(&mut members);
     let on_leader = |members: &[BackedUpMember], words: &str| {
         until(members, || members.iter().find(|m| m.does(words)).map(drop))

@@ -25,6 +25,7 @@ pub const GUIDES: &[&str] = &[
     "docs/operate/monitor.md",
     "docs/operate/tenants.md",
     "docs/operate/backup.md",
+    "docs/operate/hold.md",
     "docs/operate/troubleshoot.md",
     "docs/protocols/amqp.md",
     "docs/protocols/amqp10.md",

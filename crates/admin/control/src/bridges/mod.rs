@@ -5,7 +5,7 @@
 //! - `migration`: what protects the shovels of a migration.
 //! - `peer_tests`: logs in at the peers of a definition. `faults`: the codes of reasons.
 //!
-//! Invariant: a stored value leaves this module only through `secrets::masked`.
+//! Invariant: a stored value leaves this module only through `secrets::masked` or [`shown_uris`].
 
 mod change;
 mod check;
@@ -20,3 +20,4 @@ pub(crate) use change::{change, planned_definition};
 pub(crate) use migration::check_vhost_deletion;
 pub use peer_tests::test_peers;
 pub(crate) use secrets::masked;
+pub use secrets::shown_uris;

@@ -49,6 +49,12 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
     value
 }
 
+/// The URIs of a definition, with masked passwords.
+pub fn shown_uris(parameter: &ComponentParameter) -> Vec<String> {
+    let uris = parsed_uris(stored(parameter));
+    uris.iter().map(ToString::to_string).collect()
+}
+
 /// Replaces each mask by the password that `known` has for the same scheme, user, host and port.
 pub(super) fn restore(value: &mut Value, known: &ComponentParameter) {
     let known = parsed_uris(stored(known));

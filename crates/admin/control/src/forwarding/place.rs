@@ -143,6 +143,7 @@ impl RequestPlace {
             | ChangeRequest::ResetGroup(_)
             | ChangeRequest::SetParameter { .. }
             | ChangeRequest::DeleteParameter { .. }
+            | ChangeRequest::ReleaseHold
             | ChangeRequest::Bridge(_)
             | ChangeRequest::CommitTransaction { .. }
             | ChangeRequest::RollBackTransaction { .. }

@@ -113,14 +113,14 @@ pub fn page(
         all.filter(|(key, _)| view.permits(Action::Read, key))
     };
     let found = visible().take(wanted.end).skip(wanted.start);
-    let found = found.filter(|(_, entry)| !entry.has_expired(now));
+    let found = found.filter(|(_, entry)| !entry.has_expired(now, scope.topology().hold()));
     let rows = found.map(|(key, entry)| RetainedRow {
         vhost: vhost.to_owned(),
         topic: view.topics.mapping.topic(&key),
         stored_bytes: entry.size,
         user: gateway::access::name_of_user(&entry.user).to_owned(),
         expires_ms: entry.expires.map(|at| at.0),
-        expires_in_s: entry.expires.map(|at| (at.0 - now.0).div_ceil(1000)),
+        expires_in_s: entry.expires.map(|at| at.since(now).div_ceil(1000)),
     });
     let total = match view.sees_all {
         true => index.len(),
@@ -180,7 +180,7 @@ pub(super) fn delete(
     let pattern = RetainedKeys::Matching(Pattern::new(view.topics.mapping.binding_key(filter)));
     let skips_reserved = filter.starts_with(['+', '#']);
     let found = index.matching(&pattern, None).filter(|(key, entry)| {
-        !(entry.has_expired(now) || skips_reserved && key.starts_with('$'))
+        !(entry.has_expired(now, scope.topology().hold()) || skips_reserved && key.starts_with('$'))
             && view.permits(Action::Read, key)
     });
     let keys = Vec::from_iter(found.map(|(key, _)| key));

@@ -22,6 +22,8 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
         let bytes = topology.memory().reported_bytes(kind);
         out.sample(&[("kind", kind.name())], bytes as f64)?;
     }
+    let help = "1 while bridges, registrations, timers and expiry are held since a restore";
+    out.gauge((PREFIX, "held"), help, f64::from(topology.hold().is_on()))?;
     let help = "Virtual hosts whose publishers are blocked by their limit of stored bytes";
     let full = topology.full_namespaces().len();
     out.gauge((PREFIX, "vhosts_full"), help, full as f64)

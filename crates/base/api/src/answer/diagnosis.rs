@@ -179,6 +179,7 @@ pub enum FindingCode {
     LoginBackendSlow,
     TableNearlyFull,
     ShortCookie,
+    Held,
     DataOnNoVolume,
     DataUnused,
     LogDamaged,

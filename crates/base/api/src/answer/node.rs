@@ -34,6 +34,9 @@ pub struct ServerStatus {
     pub disk: Option<DiskStatus>,
     /// An operator has suspended the listeners.
     pub is_suspended: bool,
+    /// Absent unless the server is held since a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<HoldStatus>,
     /// Like the other totals, 0 on a node of a cluster that does not lead.
     pub connections: usize,
     pub vhosts: usize,
@@ -52,6 +55,14 @@ pub struct ServerStatus {
     /// Absent on a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterStatus>,
+}
+
+/// Bridges, registrations, timers and expiry wait for `troika hold release`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct HoldStatus {
+    /// The time of the restore.
+    pub since_ms: u64,
 }
 
 /// What the clients of a protocol have done.

@@ -12,6 +12,7 @@ use crate::command_batch::Destination;
 use crate::drops::DropCounters;
 use crate::event::{Effects, Event, Records};
 use crate::filter::Predicate;
+use crate::hold::Hold;
 use crate::id::{Millis, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::shard_state::{AnnotationTable, EntryLookup, QueueState, ShardState};
@@ -41,6 +42,7 @@ pub(super) struct DeliveryStep<'a> {
     pub shard_state: &'a ShardState,
     pub known: &'a QueueState,
     pub now: Millis,
+    pub hold: Hold,
     pub records: &'a dyn Records,
     pub effects: &'a mut Effects,
     pub pending_facts: &'a mut PendingFacts,
@@ -111,6 +113,7 @@ impl Dispatch {
             shard_state,
             known,
             now,
+            hold: self.hold,
             records,
             effects,
             pending_facts: &mut self.pending_facts,
@@ -143,7 +146,7 @@ impl Dispatch {
         queue.consumers.hand_over(leased, &mut self.consumers);
         queue.report_active(&self.consumers, step.effects);
         queue.move_cursor(known);
-        let may_expire = shard_state.may_expire(id);
+        let may_expire = shard_state.may_expire(id) && !self.hold.is_on();
         if may_expire {
             step.expire_heads(&mut queue);
         }
@@ -343,7 +346,7 @@ impl DeliveryStep<'_> {
         position: Position,
         entry: IndexEntry,
     ) -> bool {
-        queue.has_expired(position, entry, self.now) && !self.is_pinned(position)
+        queue.has_expired(position, entry, self.now, self.hold) && !self.is_pinned(position)
     }
 
     fn is_pinned(&self, position: Position) -> bool {

@@ -52,7 +52,7 @@ impl Dispatch {
         now: Millis,
         effects: &mut Effects,
     ) {
-        if shard_state.expiring(QueueId(0)).next().is_none() {
+        if shard_state.expiring(QueueId(0)).next().is_none() || self.hold.is_on() {
             self.sweep = ExpirySweep::IDLE;
             return;
         }
@@ -107,7 +107,7 @@ impl Dispatch {
             };
             self.sweep.at.1 = match known.entry(position) {
                 EntryLookup::Entry(entry) => {
-                    if entry.has_expired(now)
+                    if entry.has_expired(now, self.hold)
                         && !shard_state.queue_bookmarks().pins(queue, position)
                         && self.is_free(queue, position, shard_state)
                     {

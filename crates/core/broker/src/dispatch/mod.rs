@@ -65,6 +65,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::counters::{QueueCounters, StoredCounters};
 use crate::drops::{DropCounters, DropReason};
 use crate::event::{Effects, Event, PageSlot, Records};
+use crate::hold::Hold;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, QueueId, SessionId, ShardId};
 use crate::map::IdMap;
 use crate::shard_state::{AnnotationTable, Fact, QueueState, ShardState};
@@ -107,6 +108,7 @@ pub struct Dispatch {
     pub(crate) dismissals: Dismissals,
     /// Nothing is delivered, expires or is dropped, because sessions are being [restored].
     pub(crate) is_suspended: bool,
+    pub(crate) hold: Hold,
     /// Whether the machine version lets the log have [retry delays](retry_delays).
     pub(crate) logs_delays: bool,
     /// Queues that may have a message to deliver.
@@ -166,6 +168,7 @@ impl Dispatch {
             sessions: IdMap::default(),
             dismissals: Dismissals::default(),
             is_suspended: false,
+            hold: Hold::Off,
             logs_delays: true,
             dirty: VecDeque::new(),
             crowd: visits::Crowd::default(),

@@ -344,7 +344,7 @@ impl DeliveryStep<'_> {
         let EntryLookup::Entry(entry) = self.known.entry(position) else {
             return None;
         };
-        if queue.has_expired(position, entry, self.now) {
+        if queue.has_expired(position, entry, self.now, self.hold) {
             return Some(found);
         }
         let bytes = self.records.record(self.shard_state.message(entry))?;

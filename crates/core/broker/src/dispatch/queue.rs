@@ -19,6 +19,7 @@ use crate::band::Frontier;
 use crate::command_batch::AckMode;
 use crate::counters::{QueueCounters, TroublePeriod};
 use crate::event::PageSlot;
+use crate::hold::Hold;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, SessionId, Token};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::map::IdMap;
@@ -240,10 +241,16 @@ impl QueueDispatch {
     }
 
     /// Whether a message has expired, so that it must not be delivered any more.
-    pub fn has_expired(&self, position: Position, entry: IndexEntry, now: Millis) -> bool {
+    pub fn has_expired(
+        &self,
+        position: Position,
+        entry: IndexEntry,
+        now: Millis,
+        hold: Hold,
+    ) -> bool {
         let is_arriving =
             entry.flags().has(EntryFlags::ZERO_TTL) && !self.arriving.has_passed(position);
-        entry.has_expired(now) && !is_arriving
+        entry.has_expired(now, hold) && !is_arriving
     }
 
     /// Whether a live position is not outstanding.

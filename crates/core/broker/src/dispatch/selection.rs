@@ -199,7 +199,7 @@ impl<'a> DeliveryStep<'a> {
                 Some(OutstandingState::Undelivered { .. }) => {
                     consumer.options.ack_mode == AckMode::Inspect
                 }
-                Some(_) | None => !entry.has_expired(self.now),
+                Some(_) | None => !entry.has_expired(self.now, self.hold),
             };
             if is_shown && filter.is_none_or(|filter| self.matches(filter, bytes)) {
                 return NextMessage::Found(FreeMessage {

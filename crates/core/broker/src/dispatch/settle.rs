@@ -397,7 +397,8 @@ impl Dispatch {
         };
         let has_expired = |head| match known.entry(head) {
             EntryLookup::Entry(entry) => {
-                entry.has_expired(now) && !shard_state.queue_bookmarks().pins(queue, head)
+                entry.has_expired(now, self.hold)
+                    && !shard_state.queue_bookmarks().pins(queue, head)
             }
             EntryLookup::Spilled(_) => known.may_have_expired(head, now),
             EntryLookup::Absent => false,

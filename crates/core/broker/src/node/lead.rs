@@ -82,6 +82,7 @@ impl Node {
         let unused = self.unused_addresses_of_workers();
         self.begin_definitions();
         self.shards[ShardId::LOG].begin_lead();
+        self.set_hold(self.visible.hold());
         let first = self.shards[ShardId::LOG].upcoming();
         self.recorder.begin_lead(&self.visible, first, now);
         let undecided: Vec<_> = self.shards[ShardId::LOG].state.undecided().collect();

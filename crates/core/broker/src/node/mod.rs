@@ -50,12 +50,14 @@ mod entry_size;
 mod execute;
 mod extended_records;
 mod extras;
+mod forecast;
 mod forgotten;
 mod full_namespaces;
 mod full_queues;
 mod hand_offs;
 mod handle;
 mod history;
+mod holding;
 mod incoming_keys;
 mod intake;
 mod job_index;
@@ -116,6 +118,7 @@ use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
+use crate::hold::Hold;
 use crate::id::{
     AddressId, Durability, Index, MessageRef, Millis, NamespaceId, QueueId, SessionId, ShardId,
     Token,
@@ -143,6 +146,7 @@ pub use digest::{
     MACHINE_VERSION_THIRD, StateDigest,
 };
 pub use entry_size::ENTRY_BYTES_MAX;
+pub use forecast::StartForecast;
 use full_namespaces::StorageLimits;
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
@@ -449,19 +453,15 @@ impl Node {
         self.take_removals();
         self.copy_histories(now, records, effects);
         self.run_retained_jobs(now, records, effects);
-        self.expire_retained(now);
         self.retry_undelivered(now);
         self.prefer_held_removals();
         self.process_removals(now, records, effects);
         self.process_refused(now, records);
         self.admit_waiting(now, records, effects);
-        self.fire(now, records, effects);
+        self.run_timers(now, records, effects);
         self.scan_delayed(now, records, effects);
         self.process_own_refused(now, records);
         self.advance_histories(now, records, effects);
-        if !self.shards[ShardId::LOG].dispatch.is_suspended {
-            self.expire_idle(now, effects);
-        }
         self.release_spilled(now, effects);
         self.update_charges(now);
         self.page_cache.evict(&mut self.shards[ShardId::LOG].state);
@@ -535,6 +535,8 @@ impl Node {
                     | TopologyFact::NamespaceClosed { id } = change
                     {
                         self.follow_storage_limit(*id);
+                    } else if Hold::is_released_by(change) {
+                        self.release_hold(now);
                     }
                     effects
                         .events
@@ -627,22 +629,14 @@ impl Node {
 
     /// The latest time for the next call of [`Node::advance`].
     pub fn deadline(&self) -> Option<Millis> {
-        // Messages that were due at the last step are already being processed.
-        let kept = self
-            .timer_progress
-            .deadline(&self.shards[ShardId::LOG].state, self.advanced);
-        let is_suspended = self.shards[ShardId::LOG].dispatch.is_suspended;
-        let idle = self.idle.first().filter(|_| !is_suspended).map(|it| it.0);
         let shards = self.shards.values().map(|shard| shard.dispatch.deadline());
         let others = [
-            kept,
-            idle,
+            self.timers_deadline(),
             self.retention_deadline(),
             self.pending_loads.deadline(),
             self.deferred_work.deadline(),
             self.undelivered.deadline(),
             self.waiting_room.deadline(),
-            self.retained_deadline(),
             self.histories.deadline(),
             self.storage_limits.deadline(),
             self.survey_deadline(),

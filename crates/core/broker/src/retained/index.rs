@@ -8,6 +8,7 @@ use rpds::RedBlackTreeMapSync;
 
 use super::{RetainedKeys, RetainedScan, ScanProgress};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::hold::Hold;
 use crate::id::{MessageRef, Millis, ShardId};
 use crate::topology::Pattern;
 
@@ -63,8 +64,8 @@ impl PartialOrd for RetainedKey {
 }
 
 impl RetainedEntry {
-    pub fn has_expired(&self, now: Millis) -> bool {
-        self.expires.is_some_and(|at| at <= now)
+    pub fn has_expired(&self, now: Millis, hold: Hold) -> bool {
+        self.expires.is_some_and(|at| at <= now) && !hold.is_on()
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {

@@ -11,7 +11,7 @@ use crate::file_window::{FileWindow, SegmentLocation};
 use crate::segment::{LogSegment, SeekTable};
 
 /// An empty file.
-const MARK: &str = "log/from-0.4.0";
+pub const MARK: &str = "log/from-0.4.0";
 /// A start reads at most so much for the answer.
 const READ_BYTES_MAX: u64 = 8 << 20;
 

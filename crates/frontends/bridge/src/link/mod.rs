@@ -11,6 +11,7 @@ mod attempts;
 mod forwarding;
 mod status;
 
+use broker::hold::Hold;
 use broker::id::Millis;
 use broker::topology::Topology;
 use gateway::bridges::{LinkCounters, LinkId, LinkState};
@@ -42,6 +43,8 @@ pub(crate) struct Link {
     pub id: LinkId,
     pub core: LinkCore,
     pub goal: LinkGoal,
+    /// No end starts while it is on. `None` until the link is first driven.
+    hold: Option<Hold>,
     source: Attempts<dyn Source>,
     target: Attempts<dyn Target>,
     /// The number of the first message of the current source.
@@ -81,6 +84,7 @@ impl Link {
         Link {
             id,
             goal: LinkGoal::Run,
+            hold: None,
             source: Attempts::new(Side::Source, &core),
             target: Attempts::new(Side::Target, &core),
             core,
@@ -105,6 +109,14 @@ impl Link {
 
     pub fn wake(&mut self) {
         self.is_woken = true;
+    }
+
+    fn is_held(&self) -> bool {
+        self.hold == Some(Hold::On)
+    }
+
+    fn may_run(&self) -> bool {
+        matches!(self.goal, LinkGoal::Run) && !self.is_held()
     }
 
     pub fn has_end(&self) -> bool {
@@ -195,6 +207,9 @@ impl Link {
 
     /// Does all that is possible now. Returns when it must be called again without another cause.
     pub fn drive(&mut self, scope: &mut LinkScope<'_, '_>) -> Option<SteadyTime> {
+        if self.hold != Some(Hold::Off) {
+            self.hold = Some(scope.cx.topology.hold());
+        }
         let is_busy = (0..STEPS_MAX).all(|_| {
             let before = self.progress();
             self.step(scope);
@@ -280,7 +295,7 @@ impl Link {
             }
             return;
         }
-        if !matches!(self.goal, LinkGoal::Run) || self.core.is_draining {
+        if !self.may_run() || self.core.is_draining {
             return;
         }
         if self.target.is_due(now) {

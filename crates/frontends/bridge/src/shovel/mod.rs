@@ -256,6 +256,9 @@ impl Shovels {
         }
         if self.logging.is_none()
             && self.retry_at.is_none()
+            // The time of a shovel may have ended since the backup.
+            && !self.unlogged.is_empty()
+            && !cx.topology.hold().is_on()
             && let Some(id) = self.unlogged.pop_front()
         {
             let change = TopologyChange::Component(self.change_of(&id, cx.now));

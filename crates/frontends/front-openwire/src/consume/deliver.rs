@@ -160,6 +160,9 @@ impl OpenwireConsumer {
             }
             return written;
         }
+        // The client would discard a message that only the hold has kept from expiring.
+        let is_overdue = record.envelope.expires.is_some_and(|at| at <= scope.cx.now)
+            && scope.cx.topology.hold().is_on();
         let encoder = &mut scope.wire.codec.encoder;
         let is_native = StoredLanguage::of(&record) == StoredLanguage::Openwire;
         let is_small = record.native.len() < SharedBytes::LARGE_BYTES;
@@ -180,7 +183,12 @@ impl OpenwireConsumer {
                 Some(id) => DispatchedId::of(id, like.as_ref()),
                 None => DispatchedId::default(),
             };
-            if is_small && is_there && !is_part && record.envelope.deaths.is_empty() && delayed == 0
+            if is_small
+                && is_there
+                && !is_part
+                && record.envelope.deaths.is_empty()
+                && delayed == 0
+                && !is_overdue
             {
                 encoder.encode_opened(&self.id, &destination, opened, &stamp, out)?;
                 return Ok((name, record.envelope.expires));
@@ -214,6 +222,9 @@ impl OpenwireConsumer {
             add_delay(plugin, &mut message, delayed);
         }
         stamp.apply(&mut message);
+        if is_overdue {
+            message.expiration = 0;
+        }
         let dispatch = MessageDispatch {
             consumer_id: Some(self.id.clone()),
             destination: Some(destination),
@@ -222,7 +233,7 @@ impl OpenwireConsumer {
             ..MessageDispatch::default()
         };
         send_dispatch(dispatch, large_text, delivery, encoder, scope.cx)?;
-        Ok((name, record.envelope.expires))
+        Ok((name, record.envelope.expires.filter(|_| !is_overdue)))
     }
 
     /// Sends a message that this process keeps outside the queues.

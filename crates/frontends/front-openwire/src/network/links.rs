@@ -113,7 +113,7 @@ impl Networks {
         }
     }
 
-    /// A connector may have been paused or resumed.
+    /// A connector may have been paused or resumed, or the hold released.
     pub fn parameters_changed(&mut self) {
         self.must_check |= !self.links.is_empty();
     }
@@ -198,7 +198,8 @@ impl Networks {
             let Some(dialling) = &mut link.dialling else {
                 continue;
             };
-            let is_paused = is_network_paused(cx.topology, &id.bridge);
+            let is_paused =
+                is_network_paused(cx.topology, &id.bridge) || cx.topology.hold().is_on();
             let was_paused = link.status.state == LinkState::Paused;
             let is_due = dialling.due.take_if(|at| *at <= cx.steady_now()).is_some();
             match link.session {

@@ -7,6 +7,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use broker::hold::Hold;
 use broker::id::SessionId;
 use gateway::clock::SteadyTime;
 use gateway::dial::{Backoff, DialFailure, DialFailureKind, Dialler, Endpoint};
@@ -30,6 +31,8 @@ pub struct Registrar {
     tables: TablesJob,
     /// Set when the server stops.
     stop_by: Option<SteadyTime>,
+    /// No name server is dialled while it is on. `None` before the first round.
+    hold: Option<Hold>,
 }
 
 struct DialledNameServer {
@@ -58,11 +61,14 @@ impl Registrar {
             name_servers,
             tables: TablesJob::default(),
             stop_by: None,
+            hold: None,
         })
     }
 
     pub fn listing(&self) -> Option<NameServerListing> {
-        self.name_servers.iter().map(|it| it.session.listing).max()
+        let listings = self.name_servers.iter().map(|it| it.session.listing);
+        // A held broker is unlisted on purpose, and must not fail a health check for that.
+        listings.max().filter(|_| self.hold != Some(Hold::On))
     }
 
     pub fn opened(&mut self, session: SessionId, peer: Peer) -> bool {
@@ -127,6 +133,9 @@ impl Registrar {
 
     /// When [`Registrar::advance`] has something to do.
     pub fn deadline(&self) -> Option<SteadyTime> {
+        if self.hold == Some(Hold::On) {
+            return None;
+        }
         let of_each = self.name_servers.iter().flat_map(|it| match it.dialled {
             Some(_) => [it.session.deadline(), self.stop_by],
             None => [self.stop_by.is_none().then_some(it.dial_due), None],
@@ -136,6 +145,13 @@ impl Registrar {
 
     /// Dials, sends what is due, and reports changes of health. Must be called in each round.
     pub fn advance(&mut self, shared: &mut RocketmqCoordinator, cx: &mut Context<'_>) {
+        if self.hold != Some(Hold::Off) && self.hold.insert(cx.topology.hold()).is_on() {
+            // The clients of a held broker get only its own routes.
+            for topic in shared.registry.routes.take_wanted() {
+                shared.registry.routes.set(&topic, Vec::new());
+            }
+            return;
+        }
         let tables = self.tables.advance(shared, cx);
         for topic in shared.registry.routes.take_wanted() {
             self.find_route(topic, &mut shared.registry.routes, cx);

@@ -44,6 +44,9 @@ impl RocketmqCoordinator {
                 partition,
             });
         }
+        if cx.topology.hold().is_on() {
+            return;
+        }
         let mut notes = Vec::new();
         let checks_max = self.settings.rocketmq.transaction_check_max;
         let due = self.halves.due(&self.settings.rocketmq, cx.now);

@@ -17,3 +17,6 @@ pub use status::{
     STATIC_LINK,
 };
 pub use uri::{BridgeUri, InvalidUri, PASSWORD_MASK, Password, UriScheme};
+
+/// Why nothing connects while the [hold](broker::hold) is on.
+pub const HELD_REASON: &str = "this server is held until `troika hold release`";

@@ -200,6 +200,9 @@ impl Server {
         let wake = Arc::new(move || drop(woken.wake()));
         let mut clock = Clock::default();
         let mut engine = open_engine(config, &parts, &disk, wake, &mut clock, &mut damage)?;
+        if engine.topology().hold().is_on() && !affiliation::has_member_file(&*disk) {
+            check_held_start(config)?;
+        }
         if let Some(sink) = (parts.export_spans)(&node) {
             if config.timeline.bytes == 0 {
                 tracing::warn!("no message gets spans, because timeline.bytes is 0");
@@ -414,6 +417,18 @@ impl Server {
     pub fn run(mut self) -> Result<(), ServerError> {
         self.reactor.run()?;
         self.reactor.shut_down()
+    }
+}
+
+/// Restored data must not contact the brokers of its name, which may be production's.
+fn check_held_start(config: &ServerConfig) -> Result<(), ServerError> {
+    let discovery = config.cluster.as_ref().and_then(|it| it.discovery.as_ref());
+    if config.replication.is_slave() {
+        Err(ServerError::Held("replication.role = \"slave\""))
+    } else if matches!(discovery, Some(config::DiscoveryRule::NameServers)) {
+        Err(ServerError::Held("cluster.discovery = \"name_servers\""))
+    } else {
+        Ok(())
     }
 }
 

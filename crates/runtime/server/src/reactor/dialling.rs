@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use gateway::bridges::HELD_REASON;
 use gateway::dial::{DialFailure, DialFailureKind};
 
 use super::Reactor;
@@ -59,6 +60,8 @@ impl Reactor {
         let connections = &self.event_loop.connections;
         if self.closures.is_stopped {
             Some("an operator has stopped this node")
+        } else if self.topology().hold().is_on() {
+            Some(HELD_REASON)
         } else if connections.count() >= self.lead.config.limits.connections.unwrap_or(usize::MAX) {
             Some("this server has as many connections as limits.connections allows")
         } else if self.used_descriptors() >= connections.descriptors_max() {

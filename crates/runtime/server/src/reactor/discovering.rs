@@ -5,12 +5,15 @@ use std::time::Instant;
 use super::{DISCOVERY, Reactor};
 
 impl Reactor {
-    /// Must be called whenever the front ends have been replaced.
+    /// Must be called whenever the front ends have been replaced, and when a hold is released.
     pub(super) fn join_multicast_groups(&mut self) {
-        let groups = self.event_loop.lend_frontends(|event_loop| {
+        let mut groups = self.event_loop.lend_frontends(|event_loop| {
             let frontends = event_loop.frontends.each();
             Vec::from_iter(frontends.flat_map(|frontend| frontend.multicast_groups()))
         });
+        if self.is_held {
+            groups.clear();
+        }
         self.discovery.set_groups(&groups);
     }
 

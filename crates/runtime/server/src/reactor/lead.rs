@@ -116,7 +116,10 @@ impl Reactor {
     pub(super) fn advance_lead(&mut self) -> Result<(), ServerError> {
         let engine = &mut self.event_loop.engine;
         match &self.phase {
-            LeadPhase::Serving => self.renew_lead_for_workers(),
+            LeadPhase::Serving => {
+                self.notice_release();
+                self.renew_lead_for_workers();
+            }
             LeadPhase::Reading => self.cease_reading_if_removed(),
             LeadPhase::Absent => {
                 if engine.role() == EngineRole::Single && engine.follow() {
@@ -182,6 +185,7 @@ impl Reactor {
         self.set_tracing(prepared.traced);
         self.tell_serving_nodes();
         self.tell_succession();
+        self.note_hold();
         self.join_multicast_groups();
         self.phase = LeadPhase::Serving;
         if self.cluster.is_none() {

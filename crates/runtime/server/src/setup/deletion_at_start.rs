@@ -67,6 +67,9 @@ pub(crate) fn run(
 ) -> Result<(), ServerError> {
     let mut lead = LeadChanges(handle);
     let topology = lead.take_topology()?;
+    if topology.hold().is_on() {
+        return Ok(());
+    }
     let vhost = &*config.listeners.openwire_vhost;
     // In the backup of a cluster, a mark is older than the messages.
     let is_own = topology.shared_settings().is_none();

@@ -30,6 +30,25 @@ impl MqttDevice {
         MqttDevice::open(dir, &connect)
     }
 
+    /// A client without a persistent session, whose will says "offline" on this topic.
+    pub fn with_will(dir: &Path, client_id: &str, topic: &str) -> MqttDevice {
+        let will = mqtt::MqttWill {
+            topic,
+            payload: b"offline",
+            qos: Qos::AtMostOnce,
+            retain: false,
+            properties: MqttProperties::EMPTY,
+        };
+        let connect = MqttConnect {
+            clean_start: true,
+            will: Some(will),
+            user: Some("guest"),
+            password: Some(b"guest"),
+            ..MqttConnect::new(MqttVersion::V311, client_id)
+        };
+        MqttDevice::open(dir, &connect)
+    }
+
     fn open(dir: &Path, connect: &MqttConnect<'_>) -> MqttDevice {
         let mut device = MqttDevice {
             stream: dial(listener(dir, "mqtt")),

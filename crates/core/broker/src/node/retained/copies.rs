@@ -259,7 +259,12 @@ impl Node {
         while self.can_republish() && !self.copy_filters().is_turn_over(start) {
             let (key, message, size, has_expired) =
                 match self.next_retained(set, &mut job.scan, steps) {
-                    Ok((key, entry)) => (key, entry.message, entry.size, entry.has_expired(now)),
+                    Ok((key, entry)) => (
+                        key,
+                        entry.message,
+                        entry.size,
+                        entry.has_expired(now, self.hold()),
+                    ),
                     Err(ScanProgress::End) => return self.finish_copies(job, None),
                     Err(_) => break,
                 };

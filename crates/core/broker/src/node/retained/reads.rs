@@ -54,7 +54,7 @@ impl Node {
             };
             let message = entry.message;
             match self.retained_record(message, records) {
-                _ if entry.has_expired(now) => {}
+                _ if entry.has_expired(now, self.hold()) => {}
                 _ if messages.len() == read.messages_max || bytes >= PAGE_BYTES_MAX => {
                     break read.scan.passed();
                 }

@@ -138,7 +138,9 @@ impl Node {
         let expired = expired.take_while(|(at, ..)| *at <= now);
         for (set, key) in Vec::from_iter(expired.map(|(_, set, key)| (set, key.clone()))) {
             // The key may have a newer message that is not applied.
-            if (self.decided_entry(set, &key)).is_some_and(|entry| entry.has_expired(now)) {
+            if (self.decided_entry(set, &key))
+                .is_some_and(|entry| entry.has_expired(now, self.hold()))
+            {
                 self.forget_retained(set, key);
             }
         }

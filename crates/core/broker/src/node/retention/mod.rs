@@ -137,7 +137,7 @@ impl Node {
             Some(pass) => now.since(pass.began) >= INTERVAL_MS,
             None => self.shards[ShardId::LOG].state.has_aging(),
         };
-        if is_due {
+        if is_due && !self.hold().is_on() {
             self.continue_pass(now, effects);
         }
     }
@@ -264,6 +264,12 @@ impl Node {
             }
             None => self.republisher.fact(fact),
         }
+    }
+
+    /// What a pass would trim now.
+    pub(super) fn due_trim_of(&self, owner: PageOwner, now: Millis) -> Option<DueTrim> {
+        let planned = self.plan_trim(owner, self.default_partition_age_ms(), now)?;
+        Some(planned.trim)
     }
 
     fn default_partition_age_ms(&self) -> Option<u64> {

@@ -83,6 +83,9 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         {
             return None;
         }
+        TopologyChange::DeleteParameter { name } if **name == *broker::hold::PARAMETER => {
+            named("release hold", "")
+        }
         // Its value may contain a password.
         // Those of front ends begin with a zero byte.
         TopologyChange::SetParameter { name, .. } => {
