@@ -32,7 +32,9 @@ use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
 use server::net::tls::ServerTls;
 
-use super::queries::{FindNamespace, ReportDamage, ReportStall, TakeOverview, TakeTime};
+use super::queries::{
+    FindNamespace, ReportDamage, ReportSpaceWait, ReportStall, TakeOverview, TakeTime,
+};
 use super::{cluster, lists};
 use crate::disk::{MeasureDisk, findings};
 use crate::error::ControlError;
@@ -271,6 +273,13 @@ fn blocked(
             "{effect} a disk that hangs: a write to {} has not ended for {} s",
             data_dir.display(),
             stall.as_secs()
+        );
+        found.push(Finding::new(FindingCode::DiskStalled, text));
+    }
+    if handle.ask(ReportSpaceWait)? {
+        let text = format!(
+            "{effect} a disk that refuses every write, also for consumers: free some space in the file system of {}",
+            data_dir.display()
         );
         found.push(Finding::new(FindingCode::DiskStalled, text));
     }

@@ -271,6 +271,18 @@ impl LoopQuery for ReportStall {
     }
 }
 
+/// Whether the log of this node waits for space.
+pub struct ReportSpaceWait;
+
+impl LoopQuery for ReportSpaceWait {
+    type Answer = bool;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> bool {
+        view.event_loop.engine.is_waiting_for_space()
+    }
+}
+
 pub struct ReportLog;
 
 impl LoopQuery for ReportLog {

@@ -11,8 +11,8 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Response;
 use axum::routing::get;
-use control::queries::{Overview, TakeOverview, TakeTime};
-use server::mailbox::{InAnyRole, LoopEnded};
+use control::queries::{Overview, ReportSpaceWait, ReportStall, TakeOverview, TakeTime};
+use server::mailbox::{ControlHandle, InAnyRole, LoopEnded};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -50,16 +50,29 @@ fn is_alive(node: &ApiNode) -> Result<(), String> {
 /// The server serves or relays clients, and its ports are open. An alarm does not count: it blocks publishers only.
 pub(super) fn is_serving(node: &ApiNode) -> Result<(), String> {
     let handle = &node.control.handle;
-    let overview = match handle.role().serves() {
+    if handle.role().serves() {
         // Waits while a leader has no lease.
-        true => handle.ask(TakeOverview),
-        false => handle.ask(InAnyRole(TakeOverview)),
-    };
-    ports_are_open(overview)
+        is_leading(node)
+    } else {
+        // The clients of a follower need only the disks of a majority.
+        ports_are_open(handle.ask(InAnyRole(TakeOverview)))
+    }
 }
 
 fn is_leading(node: &ApiNode) -> Result<(), String> {
-    ports_are_open(node.control.handle.ask(TakeOverview))
+    let handle = &node.control.handle;
+    ports_are_open(handle.ask(TakeOverview))?;
+    log_is_written(handle)
+}
+
+/// Consumers need the log, too: a delivery is marked there first.
+fn log_is_written(handle: &ControlHandle) -> Result<(), String> {
+    let ended = |ended: LoopEnded| ended.to_string();
+    if handle.ask(ReportSpaceWait).map_err(ended)? {
+        return Err("the log waits for disk space".into());
+    }
+    let stall = handle.ask(ReportStall).map_err(ended)?;
+    stall.map_or(Ok(()), |_| Err("the disk hangs".into()))
 }
 
 fn ports_are_open(overview: Result<Overview, LoopEnded>) -> Result<(), String> {

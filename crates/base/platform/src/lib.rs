@@ -188,11 +188,3 @@ pub enum KernelText {
     /// `route`: the routes of IPv4.
     Routes,
 }
-
-/// Extends a file without reserving space, so a full disk shows only at a later write.
-fn extend(file: &File, len: u64) -> io::Result<()> {
-    if file.metadata()?.len() < len {
-        file.set_len(len)?;
-    }
-    Ok(())
-}

@@ -26,7 +26,7 @@ use rustix::net::{AddressFamily, SocketType, sockopt};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::{DiskSpace, KernelText, Platform, ProcessSize, ShortPath, extend};
+use crate::{DiskSpace, KernelText, Platform, ProcessSize, ShortPath};
 
 /// The limits of open files that are tried in order. macOS starts with 256 and reports no maximum, but allows only
 /// `kern.maxfilesperproc`. The last one is its `OPEN_MAX`.
@@ -97,7 +97,11 @@ impl Platform for Portable {
         if space.is_ok_and(|space| space.total_bytes > 0 && space.free_bytes < added) {
             return Err(Errno::NOSPC.into());
         }
-        extend(file, len)
+        // This reserves nothing, so a later write may be refused.
+        if added > 0 {
+            file.set_len(len)?;
+        }
+        Ok(())
     }
 
     fn open_uncached(&self, _path: &Path) -> io::Result<File> {

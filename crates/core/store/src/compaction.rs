@@ -38,7 +38,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile, write_at};
-use crate::error::{REMEDY_LOG, StoreError, is_full};
+use crate::error::{REMEDY_LOG, StoreError};
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, encode_segment_header,
     log_entry_bytes,
@@ -48,12 +48,9 @@ use crate::log_writer::write_seal;
 use crate::recovery::DRAFT_NAME;
 use crate::segment::{LogSegment, SegmentTable};
 use crate::segment_reader::{EntryHeads, RecordExtent, SegmentReader, SharedSegmentFile};
-use crate::spare_segments::SpareSegments;
 
 /// Sync after this many bytes: a larger sync would delay those of the log.
 const SYNC_BYTES: u64 = 4 << 20;
-/// Compaction leaves at least this many spare segments to the log.
-const SPARES_LEFT: usize = 1;
 /// Offsets in a segment have 32 bits; this limit leaves space for the largest entry.
 pub(crate) const COMPACTED_BYTES_MAX: u64 = 2 << 30;
 /// The result of a slice.
@@ -69,7 +66,6 @@ pub(crate) enum CompactionProgress {
 /// A running compaction.
 pub(crate) struct SegmentCompaction {
     node: NodeId,
-    spares: Arc<SpareSegments>,
     key: SegmentKey,
     /// With points. All are sealed, so they do not change.
     run: Vec<LogSegment>,
@@ -83,7 +79,6 @@ pub(crate) struct SegmentCompaction {
 
 struct SegmentDraft {
     file: Arc<dyn DiskFile>,
-    spares: Arc<SpareSegments>,
     segment: LogSegment,
     buffer: Vec<u8>,
     /// Bytes in the file; the buffer follows them.
@@ -97,7 +92,6 @@ impl SegmentCompaction {
     /// `None`: the table does not have this run.
     pub fn new(
         node: NodeId,
-        spares: Arc<SpareSegments>,
         table: &SegmentTable,
         run: &[SegmentKey],
         generation: u32,
@@ -114,7 +108,6 @@ impl SegmentCompaction {
         live.dedup();
         Some(SegmentCompaction {
             node,
-            spares,
             key,
             run,
             live,
@@ -133,6 +126,16 @@ impl SegmentCompaction {
         self.run.iter().map(|segment| segment.end).sum()
     }
 
+    /// The name of the compacted segment.
+    pub fn file(&self) -> String {
+        self.key.file()
+    }
+
+    /// The next slice begins a new draft.
+    pub fn restart(&mut self) {
+        (self.next, self.draft) = (0, None);
+    }
+
     /// Does a slice of the work.
     pub fn slice(
         &mut self,
@@ -146,8 +149,7 @@ impl SegmentCompaction {
         if self.draft.is_none() {
             let header = encode_segment_header(self.node, self.key, self.run[0].base);
             let segment = LogSegment::new(self.key, self.run[0].base);
-            let spares = self.spares.clone();
-            self.draft = Some(SegmentDraft::begin(disk, spares, segment, header, bytes)?);
+            self.draft = Some(SegmentDraft::begin(disk, segment, header, bytes)?);
         }
         while spent < bytes as u64 {
             let Some(first) = self.live.get(self.next).copied() else {
@@ -279,7 +281,6 @@ fn compacted_header(
 impl SegmentDraft {
     fn begin(
         disk: &dyn Disk,
-        spares: Arc<SpareSegments>,
         segment: LogSegment,
         header: Vec<u8>,
         buffer_bytes: usize,
@@ -291,7 +292,6 @@ impl SegmentDraft {
             .map_err(StoreError::io(&name, "create"))?;
         Ok(SegmentDraft {
             file,
-            spares,
             segment,
             buffer: header,
             written: 0,
@@ -309,12 +309,8 @@ impl SegmentDraft {
     }
 
     fn flush(&mut self) -> Result<(), StoreError> {
-        loop {
-            match write_at(&*self.file, &self.buffer, self.written) {
-                Err(error) if is_full(&error) && self.spares.release_beyond(SPARES_LEFT)? => {}
-                written => break written.map_err(StoreError::io(DRAFT_NAME, "write"))?,
-            }
-        }
+        write_at(&*self.file, &self.buffer, self.written)
+            .map_err(StoreError::io(DRAFT_NAME, "write"))?;
         self.written += self.buffer.len() as u64;
         self.unsynced += self.buffer.len() as u64;
         self.buffer.clear();
@@ -343,15 +339,7 @@ impl SegmentDraft {
             "what was noted is what was written"
         );
         let synced = self.segment.base;
-        loop {
-            match write_seal(&*self.file, node, &mut self.segment, synced, time) {
-                Err(error) if error.is_full() && self.spares.release_beyond(SPARES_LEFT)? => {}
-                sealed => {
-                    sealed?;
-                    break;
-                }
-            }
-        }
+        write_seal(&*self.file, node, &mut self.segment, synced, time)?;
         self.sync()?;
         Ok(self.segment)
     }

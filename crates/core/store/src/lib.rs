@@ -40,7 +40,8 @@
 //! - A page or segment that one of the two kept checkpoints or a running backup needs is neither
 //!   overwritten nor deleted.
 //! - After a failed write or sync the store stops for good ([`Completion::Fault`]): a retry cannot
-//!   know which pages the kernel has dropped.
+//!   know which pages the kernel has dropped. Only after a lack of space does it go on, and writes
+//!   all unsynced bytes again from memory.
 //!
 //! # Replication
 //!
@@ -67,12 +68,15 @@
 //! a smaller one if there is no space for a whole one: so a node starts as long as there is any
 //! space at all.
 //!
+//! Any other call that is refused for lack of space also makes the disk full. It is repeated in the
+//! space of a spare, and after the last one [when there is room](Store::set_waits_for_space).
+//!
 //! # Caveats
 //!
 //! - What was synced in the last 250 ms before a power failure may be in no record. If it is then
 //!   zeroed or overwritten, with all that follows it, that looks like a torn write.
 //! - An entry larger than a segment, accepted while the disk is full, uses the space of the spares;
-//!   if that is too small, the store fails.
+//!   if that is too small, the log waits for space.
 //! - Voided entries keep their disk space until their segment is deleted or compacted.
 //! - A start reads only the index in the seal of a compacted segment, as of any segment that is not
 //!   replayed. Other damage is found when a record is read, compacted or scrubbed
@@ -123,9 +127,11 @@ mod log_writer;
 pub mod member;
 mod page_file;
 mod page_file_repair;
+mod page_writer;
 mod pool;
 mod record_reader;
 mod recovery;
+mod refusals;
 mod replay;
 mod replay_pages;
 mod retired;
@@ -135,6 +141,7 @@ mod segment;
 mod segment_reader;
 mod spare_segments;
 mod spill;
+mod start_room;
 mod steady_pacer;
 mod store;
 mod sync_pacer;
@@ -184,6 +191,7 @@ pub use rewrite::{
 pub use scrub::ScrubPace;
 pub use sim_disk::{CrashLoss, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
+pub use start_room::{check_room_for_start, make_room_for_start};
 pub use store::{CheckedStore, CompactionCandidate, SegmentHold, SegmentSpace, Store, StoreSpace};
 pub use sync_record::{LastEntry, create_blank_sync_record};
 pub use tail_damage::TailDamage;

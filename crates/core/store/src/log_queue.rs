@@ -16,6 +16,7 @@ use crate::gathering::Gathering;
 use crate::ids::PageFileSlot;
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
+use crate::refusals::RETRY_PAUSE;
 use crate::sync_pacer::SyncPacer;
 use crate::truncation::LogTruncation;
 
@@ -27,8 +28,6 @@ const IDLE_WAIT: Duration = Duration::from_millis(10);
 const SMALL_MESSAGES: u32 = 64;
 const SMALL_BYTES: u64 = 128 << 10;
 const SMALL_JOBS: usize = 256;
-/// How often the log thread checks a full disk for free space.
-const FULL_WAIT: Duration = Duration::from_secs(1);
 /// How often an idle log thread verifies the lock of the data directory.
 const QUIET_WAIT: Duration = Duration::from_secs(5);
 
@@ -237,7 +236,7 @@ impl LogQueue {
             + match rest {
                 IdleWork::Nothing => QUIET_WAIT,
                 IdleWork::Unmarked => IDLE_WAIT,
-                IdleWork::Full => FULL_WAIT,
+                IdleWork::Full => RETRY_PAUSE,
             };
         let mut waiting = self.lock();
         let mut paused = false;

@@ -1,8 +1,8 @@
 //! The work of the log thread: [`LogThread::drain`] is one group commit. It runs on its own thread,
 //! or in the caller for simulations. The owner of the store may commit small groups itself
-//! ([`LogThread::commit_small`]).
+//! ([`LogThread::commit_small`]). A group that [finds no space](crate::refusals) stays here, and later jobs join it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -10,14 +10,16 @@ use std::time::{Duration, Instant};
 use crate::api::SearchAnswer;
 use crate::checkpoint::{CheckpointFile, CheckpointShard};
 use crate::error::{LoadError, StoreError};
-use crate::ids::{LogIndex, LogShard, PageFileSlot, WriteNumber};
+use crate::ids::{EntryStamp, LogIndex, LogShard, PageFileSlot, WriteNumber};
 use crate::key_index::KeyIndexRequest;
 use crate::known_damage::DamagedPart;
 use crate::loaded_record::LoadedRecords;
 use crate::log_entry::LogEntry;
 use crate::log_queue::{IdleWork, LogJob, LogQueue, WakeReason};
 use crate::log_writer::LogWriter;
-use crate::page_file::{PageFile, PageSlotSet};
+use crate::page_file::PageSlotSet;
+use crate::page_writer::PageWriter;
+use crate::refusals::SpaceRefusals;
 use crate::segment::SegmentTable;
 use crate::spare_segments::SpareSegments;
 use crate::sync_record::{self, LastEntry, SyncRecord};
@@ -132,11 +134,30 @@ pub(crate) struct CheckpointRequest {
     pub pages: PageSlotSet,
 }
 
+/// The jobs that were taken from the queue, until they are durable.
+#[derive(Default)]
+pub(crate) struct LogGroup {
+    entries: Vec<LogEntry>,
+    /// The log writer has this many of the entries.
+    written: usize,
+    /// Those that the log writer does not have, each with the number of entries before it.
+    truncations: VecDeque<(usize, LogTruncation)>,
+    /// The number of entries and truncations.
+    writes: u64,
+    messages: u32,
+    lasts: BTreeMap<LogShard, EntryStamp>,
+    /// The active segment before the group.
+    segment: Option<u32>,
+    checkpoint: Option<Box<CheckpointRequest>>,
+}
+
 /// The state of the log thread. Jobs may be taken from the queue only while holding it.
 pub(crate) struct LogThread {
     pub log: LogWriter,
-    pub pages: Arc<PageFile>,
+    pub group: LogGroup,
+    pub pages: Arc<PageWriter>,
     pub spares: Arc<SpareSegments>,
+    pub refusals: Arc<SpaceRefusals>,
     pub table: Arc<Mutex<SegmentTable>>,
     pub queue: Arc<LogQueue>,
     pub tasks: Arc<StoreTasks>,
@@ -195,15 +216,20 @@ impl LogThread {
 
     fn idle_work(&self) -> IdleWork {
         match (self.unmarked, self.spares.is_full()) {
+            _ if self.is_waiting() => IdleWork::Full,
             (true, _) => IdleWork::Unmarked,
             (false, true) => IdleWork::Full,
             (false, false) => IdleWork::Nothing,
         }
     }
 
+    fn is_waiting(&self) -> bool {
+        self.refusals.is_log_waiting.load(Ordering::Relaxed)
+    }
+
     /// Commits the waiting jobs if they are a small group; `false` leaves them to the log thread.
     pub fn commit_small(&mut self) -> bool {
-        if self.failed {
+        if self.failed || self.is_waiting() {
             return false;
         }
         let Some(jobs) = self.queue.take_small(self.log.room()) else {
@@ -215,7 +241,7 @@ impl LogThread {
             self.failed = true;
             outbox.push_without_wake(StoreEvent::Fault(fault));
         }
-        if was_marked {
+        if was_marked || self.is_waiting() {
             // The log thread sleeps without a deadline, but must write a mark when traffic pauses.
             self.queue.request_idle_work();
         }
@@ -229,79 +255,109 @@ impl LogThread {
         jobs: Vec<LogJob>,
         report: &dyn Fn(StoreEvent),
     ) -> Result<LogThreadNext, StoreError> {
-        let mut entries = Vec::with_capacity(jobs.len());
-        let mut truncations = Vec::new();
         let mut pages = Vec::new();
-        let mut orders = Vec::new();
         let mut next = LogThreadNext::Continue;
+        let group = &mut self.group;
         for job in jobs {
             match job {
-                LogJob::Append(entry) => entries.push(entry),
-                LogJob::Truncate(truncation) => truncations.push((entries.len(), truncation)),
+                LogJob::Append(entry) => {
+                    group.writes += 1;
+                    group.messages += entry.messages() as u32;
+                    group.lasts.insert(entry.shard(), entry.stamp());
+                    group.entries.push(entry);
+                }
+                LogJob::Truncate(truncation) => {
+                    group.writes += 1;
+                    group.lasts.insert(truncation.shard, truncation.kept);
+                    let before = group.entries.len();
+                    group.truncations.push_back((before, truncation));
+                }
                 LogJob::Page(slot, bytes) => pages.push((slot, bytes)),
-                LogJob::Release(slots) => self.pages.release(&slots),
-                LogJob::Checkpoint(order) => orders.push(order),
+                LogJob::Release(slots) => self.pages.file.release(&slots),
+                LogJob::Checkpoint(order) => group.checkpoint = Some(order),
                 LogJob::Close => next = LogThreadNext::End,
             }
         }
-        if !entries.is_empty() || !truncations.is_empty() {
-            report(self.commit(&entries, &truncations)?);
-        }
-        if !pages.is_empty() {
-            for (slot, bytes) in &pages {
-                self.write_page(*slot, bytes)?;
-            }
-            let slots = pages.into_iter().map(|(slot, _)| slot).collect();
-            report(StoreEvent::PagesWritten(slots));
-        }
-        for order in orders {
-            self.prepare_checkpoint(*order)?;
-        }
         if next == LogThreadNext::End {
-            self.log.close()?;
-            if let Some(record) = &self.record {
-                record.close(self.recorded.0, self.recorded.1)?;
-            }
+            self.refusals.may_wait.store(false, Ordering::Relaxed);
+        }
+        self.write_or_wait(|this| this.commit(report))?;
+        if !pages.is_empty() {
+            self.write_pages(pages)?;
+        }
+        self.order_checkpoint();
+        if next == LogThreadNext::End {
+            self.write_or_wait(LogThread::close)?;
         } else if self.spares.is_short() && !self.spares.is_full() {
             self.tasks.push(StoreTask::Refill);
         }
         Ok(next)
     }
 
-    /// Writes and syncs. Each truncation comes with the number of entries before it.
-    fn commit(
+    /// Runs a step that can be repeated. If it finds no space, the log waits.
+    fn write_or_wait(
         &mut self,
-        entries: &[LogEntry],
-        truncations: &[(usize, LogTruncation)],
-    ) -> Result<StoreEvent, StoreError> {
-        let segment = self.log.segment();
-        let mut lasts = BTreeMap::new();
-        let (mut written, mut messages) = (0, 0);
-        let runs = truncations.iter().map(|(end, then)| (*end, Some(*then)));
-        for (end, truncation) in runs.chain([(entries.len(), None)]) {
-            let run = &entries[written..end];
-            written = end;
-            self.log.write(run)?;
-            for entry in run {
-                messages += entry.messages() as u32;
-                lasts.insert(entry.shard(), entry.stamp());
+        mut step: impl FnMut(&mut LogThread) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        // The first attempt is apart, so that it costs no clone.
+        let outcome = match step(self) {
+            Err(error) if error.is_full() => {
+                let (refusals, mut first) = (self.refusals.clone(), Some(error));
+                refusals.with_reserve(|| first.take().map_or_else(|| step(self), Err))
             }
-            if let Some(truncation) = truncation {
-                self.log.truncate(truncation)?;
-                lasts.insert(truncation.shard, truncation.kept);
-            }
+            outcome => outcome,
+        };
+        let waits = matches!(&outcome, Err(error) if self.refusals.may_wait_after(error));
+        self.refusals.is_log_waiting.store(waits, Ordering::Relaxed);
+        if waits { Ok(()) } else { outcome }
+    }
+
+    /// Writes and syncs the group.
+    fn commit(&mut self, report: &dyn Fn(StoreEvent)) -> Result<(), StoreError> {
+        let group = &mut self.group;
+        if group.writes == 0 {
+            // A mark may have been refused.
+            return self.log.catch_up(0);
         }
+        let segment = *group.segment.get_or_insert(self.log.segment());
+        loop {
+            let truncation = group.truncations.front();
+            let end = truncation.map_or(group.entries.len(), |(end, _)| *end);
+            while group.written < end {
+                group.written += self.log.write_some(&group.entries[group.written..end])?;
+            }
+            let Some((_, truncation)) = truncation else {
+                break;
+            };
+            self.log.truncate(*truncation)?;
+            group.truncations.pop_front();
+        }
+        self.log.catch_up(0)?;
+        let start = Instant::now();
+        self.log.sync()?;
+        self.queue.synced(group.messages, start.elapsed());
+        let last = group.lasts.get(&sync_record::SHARD).copied();
+        self.record_sync(last.map(LastEntry::from))?;
         if self.log.segment() > segment {
             self.tasks.request_key_index(KeyIndexRequest::Build);
         }
-        let start = Instant::now();
-        self.log.sync()?;
-        self.queue.synced(messages, start.elapsed());
-        self.record_sync(lasts.get(&sync_record::SHARD).map(|last| (*last).into()))?;
         self.unmarked = true;
-        self.last_write.0 += (entries.len() + truncations.len()) as u64;
-        let lasts = lasts.into_iter().map(|(shard, last)| (shard, last.index));
-        Ok(StoreEvent::Synced(self.last_write, lasts.collect()))
+        let group = &mut self.group;
+        self.last_write.0 += group.writes;
+        let lasts = std::mem::take(&mut group.lasts).into_iter();
+        let lasts = lasts.map(|(shard, last)| (shard, last.index));
+        report(StoreEvent::Synced(self.last_write, lasts.collect()));
+        group.entries.clear();
+        (group.written, group.writes, group.messages, group.segment) = (0, 0, 0, None);
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<(), StoreError> {
+        self.log.close()?;
+        match &self.record {
+            Some(record) => record.close(self.recorded.0, self.recorded.1),
+            None => Ok(()),
+        }
     }
 
     fn record_sync(&mut self, last: Option<LastEntry>) -> Result<(), StoreError> {
@@ -320,28 +376,49 @@ impl LogThread {
         // Without work there is no sync that notices a lost lock, and clients would stay connected
         // here.
         self.log.verify()?;
-        if self.unmarked {
-            self.log.mark()?;
-            self.unmarked = false;
-        }
+        let outbox = self.outbox.clone();
+        self.write_or_wait(|this| {
+            this.commit(&|event| outbox.push(event))?;
+            if this.record.as_ref().is_some_and(|record| record.is_lost()) {
+                this.record_sync(None)?;
+            }
+            if this.unmarked {
+                this.log.mark()?;
+                this.unmarked = false;
+            }
+            Ok(())
+        })?;
+        self.order_checkpoint();
         if self.spares.is_full() {
             self.tasks.push(StoreTask::Refill);
         }
         Ok(())
     }
 
-    fn write_page(&self, slot: PageFileSlot, bytes: &[u8]) -> Result<(), StoreError> {
-        loop {
-            match self.pages.write(slot, bytes) {
-                Err(error) if error.is_full() && self.spares.release_one()? => {}
-                outcome => return outcome,
-            }
+    /// Pages that find no space stay in memory, and checkpoints fail meanwhile.
+    fn write_pages(&self, pages: Vec<(PageFileSlot, Arc<[u8]>)>) -> Result<(), StoreError> {
+        let needs_sync = self.pages.add(pages);
+        let written = self.refusals.with_reserve(|| self.pages.write());
+        if needs_sync {
+            self.tasks.push(StoreTask::SyncPages);
+        }
+        match written {
+            Err(error) if error.is_full() => Ok(()),
+            written => written,
         }
     }
 
-    /// Everything that the state contains is durable: lazy entries were written and synced earlier
-    /// in the same drain.
-    fn prepare_checkpoint(&mut self, order: CheckpointRequest) -> Result<(), StoreError> {
+    fn order_checkpoint(&mut self) {
+        if !self.is_waiting()
+            && let Some(order) = self.group.checkpoint.take()
+        {
+            self.prepare_checkpoint(*order);
+        }
+    }
+
+    /// Everything that the state contains is durable: lazy entries were written and synced with
+    /// the same group.
+    fn prepare_checkpoint(&mut self, order: CheckpointRequest) {
         let synced_to = self.log.synced();
         let table = self.table.lock().expect("no holder of the table panics");
         let mut replay_from = synced_to;
@@ -379,6 +456,5 @@ impl LogThread {
             state: Vec::new(),
         });
         self.tasks.push(StoreTask::Checkpoint(file, encode));
-        Ok(())
     }
 }

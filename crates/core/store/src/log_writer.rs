@@ -4,6 +4,9 @@
 //! Invariants: a segment file gets its name only after the one before it was sealed and synced; its
 //! header is durable before its first entry is written. So an invalid entry in any segment but the
 //! last is damage, never a torn write.
+//!
+//! A call that is [refused](crate::refusals) can be repeated. The next call first writes the unsynced entries again,
+//! with the same bytes, and completes a roll that has begun.
 
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex};
@@ -30,12 +33,45 @@ pub(crate) struct LogWriter {
     spares: Arc<SpareSegments>,
     segment_bytes: u64,
     active: ActiveSegment,
+    stage: WriterStage,
+    /// The entries from `synced` on. The table gets them only with the sync, so no reader meets a page that was dropped.
+    unsynced: Vec<LogEntry>,
+    /// The last of them, if it voids others.
+    truncation: Option<LogTruncation>,
+    /// A write or sync has failed, so the file may lack them.
+    must_rewrite: bool,
     zeros: ZerosAhead,
     /// Log position below which everything is durable.
     synced: u64,
     /// The highest synced position in any written entry header.
     announced: u64,
     time: LogTime,
+}
+
+/// How far the roll to the next segment is.
+enum WriterStage {
+    Open,
+    /// The active segment takes no more entries.
+    Ending(UnusedSpace),
+    /// Its seal is durable.
+    Sealed(UnusedSpace),
+    /// The next segment has a file, but no durable header.
+    Activating(NextFile),
+}
+
+/// What becomes of the rest of a sealed segment.
+#[derive(Clone, Copy)]
+enum UnusedSpace {
+    Keep,
+    Free,
+}
+
+struct NextFile {
+    file: Arc<dyn DiskFile>,
+    /// Its name as a spare, until it is renamed.
+    spare: Option<String>,
+    entries_end_max: u64,
+    has_leftovers: bool,
 }
 
 struct ActiveSegment {
@@ -49,13 +85,7 @@ struct ActiveSegment {
     zeroed_to: u64,
     /// The file has the bytes of an earlier segment from there on.
     has_leftovers: bool,
-}
-
-impl ActiveSegment {
-    /// The name of the file is formatted only after a failure.
-    fn failure(&self, what: &'static str, error: io::Error) -> StoreError {
-        StoreError::io(&SegmentKey::uncompacted(self.number).file(), what)(error)
-    }
+    is_reusable: bool,
 }
 
 /// The segment that a start continues with.
@@ -92,7 +122,8 @@ impl LogWriter {
         } = upcoming;
         let active = match empty_bytes {
             Some(capacity) => resume(&*disk, number, base, capacity)?,
-            None => activate(&*disk, node, &spares, segment_bytes, number, base, 0)?,
+            None => NextFile::claim(&*disk, &spares, segment_bytes, 0)?
+                .activate(&*disk, node, number, base)?,
         };
         table
             .lock()
@@ -108,6 +139,10 @@ impl LogWriter {
             spares,
             segment_bytes,
             active,
+            stage: WriterStage::Open,
+            unsynced: Vec::new(),
+            truncation: None,
+            must_rewrite: false,
             zeros: ZerosAhead::new(segment_bytes),
             synced,
             announced,
@@ -130,44 +165,77 @@ impl LogWriter {
         self.active.entries_end_max.saturating_sub(self.active.end)
     }
 
-    /// Writes the entries in order; nothing is durable before [`LogWriter::sync`].
-    pub fn write(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
-        let mut rest = entries;
-        while let Some(next) = rest.first() {
+    /// Writes the first entries that fit into one segment, and returns their number. Nothing is durable before
+    /// [`LogWriter::sync`].
+    pub fn write_some(&mut self, entries: &[LogEntry]) -> Result<usize, StoreError> {
+        let first_bytes = entries[0].disk_bytes();
+        loop {
+            self.catch_up(first_bytes)?;
             let mut end = self.active.end;
-            let mut count = 0;
-            for entry in rest {
+            let fitting = entries.iter().take_while(|entry| {
                 end += entry.disk_bytes();
-                if end > self.active.entries_end_max {
-                    break;
-                }
-                count += 1;
+                end <= self.active.entries_end_max
+            });
+            let count = fitting.count();
+            if count > 0 {
+                return self.write_run(&entries[..count]).map(|()| count);
             }
-            if count == 0 {
-                self.roll(next.disk_bytes())?;
+            self.stage = if self.room() > self.segment_bytes / UNUSED_PARTS {
+                WriterStage::Ending(UnusedSpace::Free)
             } else {
-                let (run, after) = rest.split_at(count);
-                self.write_run(run)?;
-                rest = after;
-            }
+                WriterStage::Ending(UnusedSpace::Keep)
+            };
         }
-        Ok(())
     }
 
-    /// Voids entries durably, and starts the next segment. On a full disk, the unused space of the
-    /// closed segment makes up for the spare that this takes.
+    /// Completes what earlier calls have begun. A new segment gets space for an entry of `entry_bytes`.
+    #[inline]
+    pub fn catch_up(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
+        if !matches!(self.stage, WriterStage::Open) {
+            self.roll(entry_bytes)
+        } else if self.must_rewrite {
+            self.rewrite()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Voids entries. The next call makes that durable, and starts the next segment. On a full disk, the unused
+    /// space of the closed segment makes up for the spare that this takes.
     pub fn truncate(&mut self, truncation: LogTruncation) -> Result<(), StoreError> {
+        self.catch_up(0)?;
         // If the segment is full, the entry uses the seal's room for other shards.
         self.write_run(&[truncation.entry()])?;
-        let mut table = self.table.lock().expect("no holder of the table panics");
-        table.truncate(truncation.shard, truncation.kept.index);
-        drop(table);
-        self.close()?;
-        self.begin_next(0)
+        self.truncation = Some(truncation);
+        self.stage = WriterStage::Ending(UnusedSpace::Free);
+        Ok(())
     }
 
     /// Writes entries that fit into the active segment.
     fn write_run(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
+        self.write_bytes(entries)?;
+        self.unsynced.extend_from_slice(entries);
+        // The file of an entry that is larger than a segment cannot become a spare, so it needs no search.
+        self.active.is_reusable &= self.active.end <= self.segment_bytes
+            && !entries.iter().any(|one| resembles_header(&one.sections()));
+        Ok(())
+    }
+
+    #[cold]
+    fn rewrite(&mut self) -> Result<(), StoreError> {
+        if !self.unsynced.is_empty() {
+            let entries = std::mem::take(&mut self.unsynced);
+            let start = self.synced - self.active.base;
+            (self.active.end, self.active.zeroed_to) = (start, start);
+            let written = self.write_bytes(&entries);
+            self.unsynced = entries;
+            written?;
+        }
+        self.must_rewrite = false;
+        Ok(())
+    }
+
+    fn write_bytes(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
         let mut position = self.active.base + self.active.end;
         let mut headers: Vec<[u8; LOG_ENTRY_HEADER_BYTES]> = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -213,20 +281,10 @@ impl LogWriter {
         } else {
             write_in_pieces(file, &slices, start)
         };
-        written.map_err(|error| self.active.failure("write", error))?;
+        written.map_err(|error| self.fail("write", error))?;
         self.announced = self.synced;
         self.active.end = end;
         self.active.zeroed_to = self.active.zeroed_to.max(end + ahead);
-        // The file of an entry that is larger than a segment cannot become a spare, so it needs no search.
-        let is_reusable = end <= self.segment_bytes
-            && !entries.iter().any(|one| resembles_header(&one.sections()));
-        let mut table = self.table.lock().expect("no holder of the table panics");
-        table.active().is_reusable &= is_reusable;
-        for entry in entries {
-            table.note(entry.shard(), entry.index(), entry.disk_bytes());
-            table.active().has_keys |= entry.has_keys();
-            table.is_replicated |= entry.kind() == LogEntryKind::Membership;
-        }
         Ok(())
     }
 
@@ -250,10 +308,33 @@ impl LogWriter {
 
     /// Makes everything written durable.
     pub fn sync(&mut self) -> Result<(), StoreError> {
+        self.catch_up(0)?;
+        self.sync_active()
+    }
+
+    fn sync_active(&mut self) -> Result<(), StoreError> {
         let synced = self.active.file.sync_data();
-        synced.map_err(|error| self.active.failure("sync", error))?;
+        synced.map_err(|error| self.fail("sync", error))?;
         self.synced = self.active.base + self.active.end;
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        table.active().is_reusable &= self.active.is_reusable;
+        for entry in &self.unsynced {
+            table.note(entry.shard(), entry.index(), entry.disk_bytes());
+            table.active().has_keys |= entry.has_keys();
+            table.is_replicated |= entry.kind() == LogEntryKind::Membership;
+        }
+        if let Some(truncation) = self.truncation.take() {
+            table.truncate(truncation.shard, truncation.kept.index);
+        }
+        drop(table);
+        self.unsynced.clear();
         Ok(())
+    }
+
+    #[cold]
+    fn fail(&mut self, what: &'static str, error: io::Error) -> StoreError {
+        self.must_rewrite = true;
+        StoreError::io(&SegmentKey::uncompacted(self.active.number).file(), what)(error)
     }
 
     /// Fails if another process has taken over the data directory.
@@ -272,58 +353,71 @@ impl LogWriter {
                 Term(0),
                 self.time,
             );
-            self.write(&[mark])?;
+            self.write_some(&[mark])?;
         }
         Ok(())
     }
 
-    /// Seals the active segment.
-    pub fn seal(&mut self) -> Result<(), StoreError> {
-        let mut table = self.table.lock().expect("no holder of the table panics");
-        let end = write_seal(
-            &*self.active.file,
-            self.node,
-            table.active(),
-            self.synced,
-            self.time,
-        )?;
-        drop(table);
-        self.active.end = end;
-        self.sync()
-    }
-
     /// Seals the active segment and frees its unused space.
     pub fn close(&mut self) -> Result<(), StoreError> {
-        self.seal()?;
-        let name = SegmentKey::uncompacted(self.active.number).file();
-        self.active
-            .file
-            .set_len(self.active.end)
-            .map_err(StoreError::io(&name, "shorten"))
-    }
-
-    /// Seals the active segment and starts the next one, with space for an entry of `entry_bytes`.
-    fn roll(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
-        if self.room() > self.segment_bytes / UNUSED_PARTS {
-            self.close()?;
-        } else {
-            self.seal()?;
+        if matches!(self.stage, WriterStage::Open) {
+            self.stage = WriterStage::Ending(UnusedSpace::Free);
         }
-        self.begin_next(entry_bytes)
+        self.end_segment()
     }
 
-    fn begin_next(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
-        let number = self.active.number + 1;
-        let base = self.active.base + self.active.end;
-        self.active = activate(
-            &*self.disk,
-            self.node,
-            &self.spares,
-            self.segment_bytes,
-            number,
-            base,
-            entry_bytes,
-        )?;
+    fn end_segment(&mut self) -> Result<(), StoreError> {
+        if let WriterStage::Ending(unused) = self.stage {
+            self.seal()?;
+            self.stage = WriterStage::Sealed(unused);
+        }
+        if let WriterStage::Sealed(UnusedSpace::Free) = self.stage {
+            let shortened = self.active.file.set_len(self.active.end);
+            shortened.map_err(|error| self.fail("shorten", error))?;
+            self.stage = WriterStage::Sealed(UnusedSpace::Keep);
+        }
+        Ok(())
+    }
+
+    /// The table gets the seal only when it is durable.
+    fn seal(&mut self) -> Result<(), StoreError> {
+        if self.must_rewrite {
+            self.rewrite()?;
+        }
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        let mut sealed = table.active().clone();
+        drop(table);
+        for entry in &self.unsynced {
+            sealed.note(entry.shard(), entry.index(), entry.disk_bytes());
+        }
+        if let Some(truncation) = self.truncation {
+            sealed.truncate(truncation.shard, truncation.kept.index);
+        }
+        let file = &*self.active.file;
+        let end = write_seal(file, self.node, &mut sealed, self.synced, self.time);
+        let end = end.inspect_err(|_| self.must_rewrite = true)?;
+        self.sync_active()?;
+        (self.active.end, self.synced) = (end, self.active.base + end);
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        let active = table.active();
+        (sealed.has_keys, sealed.is_reusable) = (active.has_keys, active.is_reusable);
+        *active = sealed;
+        Ok(())
+    }
+
+    #[cold]
+    fn roll(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
+        self.end_segment()?;
+        if let WriterStage::Sealed(_) = self.stage {
+            let next = NextFile::claim(&*self.disk, &self.spares, self.segment_bytes, entry_bytes)?;
+            self.stage = WriterStage::Activating(next);
+        }
+        let WriterStage::Activating(next) = &mut self.stage else {
+            unreachable!("an open segment does not roll");
+        };
+        let (number, base) = (self.active.number + 1, self.active.base + self.active.end);
+        self.active = next.activate(&*self.disk, self.node, number, base)?;
+        (self.stage, self.must_rewrite) = (WriterStage::Open, false);
         self.synced = base + SEGMENT_HEADER_BYTES;
         self.announced = self.synced;
         let mut table = self.table.lock().expect("no holder of the table panics");
@@ -399,68 +493,87 @@ fn resume(
         entries_end_max: capacity - seal_room(capacity),
         zeroed_to: SEGMENT_HEADER_BYTES,
         has_leftovers: false,
+        is_reusable: true,
     })
 }
 
-/// Turns a spare into segment `number`, with a durable header. If there is neither a spare nor disk
-/// space for a whole segment, the segment is smaller, but has space for an entry of `entry_bytes`.
-fn activate(
-    disk: &dyn Disk,
-    node: NodeId,
-    spares: &SpareSegments,
-    segment_bytes: u64,
-    number: u32,
-    base: u64,
-    entry_bytes: u64,
-) -> Result<ActiveSegment, StoreError> {
-    let name = SegmentKey::uncompacted(number).file();
-    let own_bytes = SEGMENT_HEADER_BYTES + entry_bytes + seal_room(entry_bytes);
-    let least = own_bytes.next_multiple_of(SEGMENT_HEADER_BYTES);
-    let mut capacity = least.max(segment_bytes);
-    let ready = if capacity == segment_bytes {
-        spares.take()
-    } else {
-        None
-    };
-    let has_leftovers = ready.as_ref().is_some_and(|spare| spare.is_used);
-    let (spare, file) = match ready {
-        Some(SpareFile { name: spare, .. }) => {
-            let file = disk.open(&spare).map_err(StoreError::io(&spare, "open"))?;
-            (spare, file)
-        }
-        None => loop {
-            match spares.make(capacity) {
-                // An accepted large entry must be written: use the space of the spares.
-                Err(error) if error.is_full() && spares.release_one()? => {}
-                Err(error) if error.is_full() && capacity > least => {
-                    let half = (capacity / 2).next_multiple_of(SEGMENT_HEADER_BYTES);
-                    capacity = half.min(capacity - SEGMENT_HEADER_BYTES).max(least);
-                }
-                Ok(made) => break made,
-                Err(error) => return Err(error),
+impl NextFile {
+    /// Takes a spare. If there is neither a spare nor disk space for a whole segment, the file is smaller, but has
+    /// space for an entry of `entry_bytes`.
+    fn claim(
+        disk: &dyn Disk,
+        spares: &SpareSegments,
+        segment_bytes: u64,
+        entry_bytes: u64,
+    ) -> Result<NextFile, StoreError> {
+        let own_bytes = SEGMENT_HEADER_BYTES + entry_bytes + seal_room(entry_bytes);
+        let least = own_bytes.next_multiple_of(SEGMENT_HEADER_BYTES);
+        let mut capacity = least.max(segment_bytes);
+        let ready = if capacity == segment_bytes {
+            spares.take()
+        } else {
+            None
+        };
+        let has_leftovers = ready.as_ref().is_some_and(|spare| spare.is_used);
+        let (spare, file) = match ready {
+            Some(SpareFile { name: spare, .. }) => {
+                let file = disk.open(&spare).map_err(StoreError::io(&spare, "open"))?;
+                (spare, file)
             }
-        },
-    };
-    disk.rename(&spare, &name)
-        .map_err(StoreError::io(&name, "rename a spare to"))?;
-    // Rename first: after a crash, a file with a header must not be found as a spare.
-    disk.sync_dir("log")
-        .map_err(StoreError::io("log", "sync"))?;
-    write_at(
-        &*file,
-        &encode_segment_header(node, SegmentKey::uncompacted(number), base),
-        0,
-    )
-    .map_err(StoreError::io(&name, "write"))?;
-    file.sync_data().map_err(StoreError::io(&name, "sync"))?;
-    let entries_end_max = (capacity - seal_room(capacity)).max(SEGMENT_HEADER_BYTES + entry_bytes);
-    Ok(ActiveSegment {
-        file,
-        number,
-        base,
-        end: SEGMENT_HEADER_BYTES,
-        entries_end_max,
-        zeroed_to: SEGMENT_HEADER_BYTES,
-        has_leftovers,
-    })
+            None => loop {
+                match spares.make(capacity) {
+                    // An accepted large entry must be written: use the space of the spares.
+                    Err(error) if error.is_full() && spares.release_beyond(0)? => {}
+                    Err(error) if error.is_full() && capacity > least => {
+                        let half = (capacity / 2).next_multiple_of(SEGMENT_HEADER_BYTES);
+                        capacity = half.min(capacity - SEGMENT_HEADER_BYTES).max(least);
+                    }
+                    Ok(made) => break made,
+                    Err(error) => return Err(error),
+                }
+            },
+        };
+        let entries_end_max =
+            (capacity - seal_room(capacity)).max(SEGMENT_HEADER_BYTES + entry_bytes);
+        Ok(NextFile {
+            file,
+            spare: Some(spare),
+            entries_end_max,
+            has_leftovers,
+        })
+    }
+
+    /// Makes the file segment `number`, with a durable header.
+    fn activate(
+        &mut self,
+        disk: &dyn Disk,
+        node: NodeId,
+        number: u32,
+        base: u64,
+    ) -> Result<ActiveSegment, StoreError> {
+        let key = SegmentKey::uncompacted(number);
+        let name = key.file();
+        if let Some(spare) = &self.spare {
+            disk.rename(spare, &name)
+                .map_err(StoreError::io(&name, "rename a spare to"))?;
+            self.spare = None;
+        }
+        // Rename first: after a crash, a file with a header must not be found as a spare.
+        disk.sync_dir("log")
+            .map_err(StoreError::io("log", "sync"))?;
+        write_at(&*self.file, &encode_segment_header(node, key, base), 0)
+            .map_err(StoreError::io(&name, "write"))?;
+        let synced = self.file.sync_data();
+        synced.map_err(StoreError::io(&name, "sync"))?;
+        Ok(ActiveSegment {
+            file: self.file.clone(),
+            number,
+            base,
+            end: SEGMENT_HEADER_BYTES,
+            entries_end_max: self.entries_end_max,
+            zeroed_to: SEGMENT_HEADER_BYTES,
+            has_leftovers: self.has_leftovers,
+            is_reusable: true,
+        })
+    }
 }

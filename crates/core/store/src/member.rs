@@ -16,7 +16,7 @@
 //! ```
 //!
 //! A record is written to both slots in place, and each is synced in turn. So a crash tears at most
-//! one of them, damage to one cannot bring back an older vote, and a full disk does not matter. A
+//! one of them, damage to one cannot bring back an older vote, and the file never grows. A
 //! start takes the newer valid slot and writes both again.
 
 use std::io;
@@ -173,6 +173,8 @@ pub(crate) struct MemberFile {
     newest: MemberSlot,
     /// The slot that can be overwritten while the other one is durable and valid.
     expendable: usize,
+    /// The slot that a failed write may have torn. The next write begins with it.
+    torn: Option<usize>,
 }
 
 impl MemberFile {
@@ -196,6 +198,7 @@ impl MemberFile {
             file,
             newest,
             expendable,
+            torn: None,
         }))
     }
 
@@ -206,24 +209,27 @@ impl MemberFile {
     /// Makes both slots valid, equal and durable. It writes them even if they look right: after a
     /// failed sync, the kernel may have marked unwritten pages as clean.
     pub fn repair(&self) -> Result<(), StoreError> {
-        self.write_slots([self.expendable, 1 - self.expendable])
+        let order = [self.expendable, 1 - self.expendable];
+        order.into_iter().try_for_each(|slot| self.write_slot(slot))
     }
 
     /// On return, the record is durable in both slots.
     pub fn write(&mut self, record: MemberRecord) -> Result<(), StoreError> {
         let writes = self.newest.writes.saturating_add(1);
         self.newest = MemberSlot { writes, record };
-        self.write_slots([0, 1])
+        let first = self.torn.unwrap_or(0);
+        for slot in [first, 1 - first] {
+            self.torn = Some(slot);
+            self.write_slot(slot)?;
+        }
+        self.torn = None;
+        Ok(())
     }
 
-    fn write_slots(&self, order: [usize; 2]) -> Result<(), StoreError> {
+    fn write_slot(&self, slot: usize) -> Result<(), StoreError> {
         let block = self.newest.encode();
-        for slot in order {
-            write_at(&*self.file, &block, (slot * BLOCK_BYTES) as u64)
-                .map_err(StoreError::io(FILE, "write"))?;
-            let synced = self.file.sync_data();
-            synced.map_err(StoreError::io(FILE, "sync"))?;
-        }
-        Ok(())
+        write_at(&*self.file, &block, (slot * BLOCK_BYTES) as u64)
+            .map_err(StoreError::io(FILE, "write"))?;
+        self.file.sync_data().map_err(StoreError::io(FILE, "sync"))
     }
 }

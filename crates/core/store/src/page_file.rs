@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crate::checkpoint::write_whole;
 use crate::disk::{Disk, DiskFile, write_at};
-use crate::error::{REMEDY_PAGES, StoreError, is_full};
+use crate::error::{REMEDY_PAGES, StoreError};
 use crate::format::{VERSION, crc, u32_at, u64_at};
 use crate::ids::{NodeId, PageFileSlot};
 use crate::replay_pages::ReplayPages;
@@ -127,13 +127,6 @@ impl PageFile {
             let grown = place(slot) + (u64::from(slot.0) / 32).clamp(1, GROWTH_SLOTS) * SLOT_BYTES;
             self.file
                 .allocate(grown)
-                .or_else(|error| {
-                    if is_full(&error) {
-                        self.file.allocate(end)
-                    } else {
-                        Err(error)
-                    }
-                })
                 .map_err(StoreError::io(NAME, "allocate"))?;
         }
         let bytes = encode_slot(self.node, slot, payload);

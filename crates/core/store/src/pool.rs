@@ -1,6 +1,7 @@
 //! The work of the pool's threads: loads, checkpoints and the deletions after them, spare segments,
 //! slices of compaction and of scrubbing, and the key index.
 
+use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,19 +18,26 @@ use crate::key_index::{KeyIndexRequest, remove_block};
 use crate::loaded_record::{LoadedRecord, LoadedRecords};
 use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::page_file::PageFile;
+use crate::page_writer::PageWriter;
 use crate::record_reader::RecordReader;
 use crate::recovery::DRAFT_ENDING;
+use crate::refusals::{RETRY_PAUSE, SpaceRefusals};
 use crate::retired::{RetiredSegment, RetiredSegments};
 use crate::segment::{LogSegment, SegmentTable};
 use crate::spare_segments::SpareSegments;
 use crate::tasks::{CompactionTask, StateEncoder, StoreTask, StoreTasks};
+
+/// Compaction leaves at least this many spare segments to the log.
+const SPARES_LEFT: usize = 1;
 
 pub(crate) struct StorePool {
     pub disk: Arc<dyn Disk>,
     pub node: NodeId,
     pub reader: RecordReader,
     pub pages: Arc<PageFile>,
+    pub page_writer: Arc<PageWriter>,
     pub spares: Arc<SpareSegments>,
+    pub refusals: Arc<SpaceRefusals>,
     pub table: Arc<Mutex<SegmentTable>>,
     pub tasks: Arc<StoreTasks>,
     pub outbox: Arc<StoreEvents>,
@@ -74,17 +82,17 @@ impl StorePool {
                 let page = self.pages.read(slot).map_err(LoadError::Failed);
                 StoreEvent::PageLoaded { tag, slot, page }
             }
-            StoreTask::Checkpoint(checkpoint, encode) => match self.checkpoint(*checkpoint, encode)
-            {
-                Ok(state_bytes) => {
-                    self.outbox.push(StoreEvent::Checkpointed { state_bytes });
-                    return self.refill();
-                }
-                Err(error) if error.is_full() => {
-                    self.outbox.push(StoreEvent::CheckpointFailed(error));
+            StoreTask::Checkpoint(file, encode) => match self.checkpoint(file, encode) {
+                Ok(event) => {
+                    event.into_iter().for_each(|event| self.outbox.push(event));
                     return self.refill();
                 }
                 Err(error) => StoreEvent::Fault(error),
+            },
+            // After a refusal, the pages stay in memory until the next sync.
+            StoreTask::SyncPages => match self.sync_pages() {
+                Err(error) if !error.is_full() => StoreEvent::Fault(error),
+                Ok(()) | Err(_) => return,
             },
             StoreTask::DropCached(key) => return self.disk.drop_cached(&key.file()),
             StoreTask::Refill => return self.refill(),
@@ -93,7 +101,7 @@ impl StorePool {
                     self.outbox.push(event);
                     // The compaction may have used the space of a spare, and may have freed it
                     // again.
-                    if self.spares.is_short() {
+                    if self.spares.is_short() || self.spares.has_discarded() {
                         self.refill();
                     }
                     return;
@@ -105,12 +113,16 @@ impl StorePool {
                 let pause = index.work(orders, &|event| self.outbox.push(event));
                 return self.tasks.return_index(index, pause);
             }
+            // After a refusal, the log thread writes it again.
             StoreTask::SyncRecord(record) => match record.sync() {
-                Ok(()) => return,
-                Err(error) => StoreEvent::Fault(error),
+                Err(error) if !error.is_full() => StoreEvent::Fault(error),
+                Ok(()) | Err(_) => return,
             },
             StoreTask::EndDoubt => match doubt::end(&*self.disk) {
                 Ok(()) => return,
+                Err(error) if error.is_full() => {
+                    return self.tasks.push_timed(StoreTask::EndDoubt, RETRY_PAUSE);
+                }
                 Err(error) => StoreEvent::Fault(error),
             },
             StoreTask::Scrub(mut scrub) => {
@@ -128,8 +140,7 @@ impl StorePool {
             CompactionTask::Requested { run, live } => {
                 let generation = self.next_generation.fetch_add(1, Ordering::Relaxed);
                 let table = self.table.lock().expect("no holder of the table panics");
-                let spares = self.spares.clone();
-                match SegmentCompaction::new(self.node, spares, &table, &run, generation, live) {
+                match SegmentCompaction::new(self.node, &table, &run, generation, live) {
                     Some(compaction) => compaction,
                     None => return Ok(Some(StoreEvent::CompactionAbandoned)),
                 }
@@ -147,8 +158,15 @@ impl StorePool {
                 self.finish_compaction(&compaction, compacted).map(Some)
             }
             Ok(CompactionProgress::Abandoned) => {
-                discard(&*self.disk)?;
+                self.discard_draft()?;
                 Ok(Some(StoreEvent::CompactionAbandoned))
+            }
+            // The refusal may have dropped parts of the draft, so the copy begins again.
+            Err(error) if error.is_full() && self.spares.release_beyond(SPARES_LEFT)? => {
+                compaction.restart();
+                let task = StoreTask::Compact(Box::new(CompactionTask::Running(compaction)));
+                self.tasks.push_slow(task, Duration::ZERO);
+                Ok(None)
             }
             Err(error) => {
                 // A segment that was deleted or reused in the meantime is no error.
@@ -159,12 +177,21 @@ impl StorePool {
                 if !(gone || error.is_full() || error.is_corrupt()) {
                     return Err(error);
                 }
-                discard(&*self.disk)?;
+                self.discard_draft()?;
+                self.spares.discard(compaction.file())?;
                 Ok(Some(match gone {
                     true => StoreEvent::CompactionAbandoned,
                     false => StoreEvent::CompactionFailed(error),
                 }))
             }
+        }
+    }
+
+    /// If that is refused, the next compaction or start removes it.
+    fn discard_draft(&self) -> Result<(), StoreError> {
+        match discard(&*self.disk) {
+            Err(error) if error.is_full() => Ok(()),
+            removed => removed,
         }
     }
 
@@ -189,20 +216,18 @@ impl StorePool {
             });
         }
         if let Some(name) = name {
-            let removed = self.disk.remove(&name);
-            removed.map_err(StoreError::io(&name, "remove"))?;
+            self.spares.discard(name)?;
         }
         Ok(StoreEvent::CompactionAbandoned)
     }
 
     fn refill(&self) {
         match self.spares.refill() {
-            Ok(Some(true)) => self.outbox.push(StoreEvent::DiskFull),
-            Ok(Some(false)) => {
-                self.tasks.request_key_index(KeyIndexRequest::Build);
-                self.outbox.push(StoreEvent::DiskFreed);
+            Ok(is_full) => {
+                if self.spares.report(is_full, &self.outbox) && !is_full {
+                    self.tasks.request_key_index(KeyIndexRequest::Build);
+                }
             }
-            Ok(None) => {}
             Err(error) => self.outbox.push(StoreEvent::Fault(error)),
         }
     }
@@ -236,32 +261,51 @@ impl StorePool {
             .collect()
     }
 
+    fn sync_pages(&self) -> Result<(), StoreError> {
+        let slots = self.refusals.with_reserve(|| self.page_writer.sync())?;
+        if !slots.is_empty() {
+            self.outbox.push(StoreEvent::PagesWritten(slots));
+        }
+        Ok(())
+    }
+
     /// Syncs the pages, writes the checkpoint, then deletes the files that no kept checkpoint
-    /// needs. Returns the size of the state.
+    /// needs. `None`: it waits for space.
     fn checkpoint(
         &self,
-        checkpoint: CheckpointFile,
+        checkpoint: Box<CheckpointFile>,
         encode: StateEncoder,
-    ) -> Result<usize, StoreError> {
-        self.pages.sync()?;
-        let state_bytes = loop {
-            match checkpoint.write_with(&*self.disk, self.node, &*encode) {
-                Ok(state_bytes) => break state_bytes,
-                Err(error) if error.is_full() => {
-                    if !self.spares.release_one()? {
-                        return Err(error);
-                    }
-                }
-                Err(error) => return Err(error),
+    ) -> Result<Option<StoreEvent>, StoreError> {
+        let write = || checkpoint.write_with(&*self.disk, self.node, &*encode);
+        let synced = self.sync_pages();
+        let error = match synced.and_then(|()| self.refusals.with_reserve(write)) {
+            Ok(state_bytes) => {
+                drop(encode);
+                self.spares.reserve_for_checkpoint(state_bytes as u64)?;
+                self.remove_unneeded(*checkpoint)?;
+                return Ok(Some(StoreEvent::Checkpointed { state_bytes }));
             }
+            Err(error) => error,
         };
-        drop(encode);
-        self.spares.reserve_for_checkpoint(state_bytes as u64)?;
+        let name = CheckpointFile::file(checkpoint.sequence);
+        let is_absent = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+        if error.is_full() && self.disk.open(&name).is_err_and(is_absent) {
+            self.spares.discard(format!("{name}.tmp"))?;
+            return Ok(Some(StoreEvent::CheckpointFailed(error)));
+        }
+        if !self.refusals.may_wait_after(&error) {
+            return Err(error);
+        }
+        // A start may find the file. So it cannot fail any more: the owner would reuse its pages.
+        let task = StoreTask::Checkpoint(checkpoint, encode);
+        self.tasks.push_timed(task, RETRY_PAUSE);
+        Ok(None)
+    }
+
+    fn remove_unneeded(&self, checkpoint: CheckpointFile) -> Result<(), StoreError> {
         let UnneededFiles { outdated, segments } = self.take_unneeded(checkpoint);
         for name in outdated {
-            self.disk
-                .remove(&name)
-                .map_err(StoreError::io(&name, "remove"))?;
+            self.spares.discard(name)?;
         }
         let keys: Vec<SegmentKey> = segments.iter().map(|segment| segment.key).collect();
         self.reader.forget(&keys);
@@ -276,7 +320,7 @@ impl StorePool {
                 self.refill();
             }
         }
-        Ok(state_bytes)
+        Ok(())
     }
 
     /// Only a peer that lags far would read the segments that a single node had deleted. Gigabytes of
@@ -296,8 +340,24 @@ impl StorePool {
     }
 
     fn remove_segment(&self, key: SegmentKey, is_reusable: bool) -> Result<(), StoreError> {
-        if !(is_reusable && self.spares.reuse(&key.file())?) {
-            self.remove_file(key.file())?;
+        let name = key.file();
+        let remove = || {
+            let is_reused = is_reusable && self.spares.reuse(&name)?;
+            if is_reused {
+                Ok(())
+            } else {
+                self.remove_file(name.clone())
+            }
+        };
+        // Files are removed in order, also after a refusal.
+        match (!self.spares.has_discarded()).then(remove) {
+            Some(Ok(())) => {}
+            Some(Err(error)) if !error.is_full() => return Err(error),
+            // A plain removal needs the least space. The file has one of these names.
+            Some(Err(_)) | None => {
+                self.spares.discard(format!("{name}{DRAFT_ENDING}"))?;
+                self.spares.discard(name)?;
+            }
         }
         remove_block(&*self.disk, key);
         Ok(())

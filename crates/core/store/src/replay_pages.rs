@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::checkpoint::CheckpointFile;
 use crate::ids::PageFileSlot;
 use crate::page_file::{PageFile, PageSlotSet};
+use crate::page_writer::UNSYNCED_PAGES_MAX;
 
 /// The page file before the store is opened.
 #[derive(Default)]
@@ -23,7 +24,8 @@ pub struct ReplayPages {
     reusable: Vec<PageFileSlot>,
     /// Named slots that the replay has freed.
     pub(crate) freed: Vec<PageFileSlot>,
-    /// Pages that the open store must write. It can make room for them, and reports other errors.
+    /// Pages that are not synced, so that the open store must write them. It can make room for them, and reports
+    /// other errors.
     pub(crate) unwritten: Vec<(PageFileSlot, Arc<[u8]>)>,
 }
 
@@ -51,8 +53,12 @@ impl ReplayPages {
             PageFileSlot(self.next - 1)
         });
         self.file.take_if(|file| file.write(slot, page).is_err());
-        if self.file.is_none() {
-            self.unwritten.push((slot, page.into()));
+        self.unwritten.push((slot, page.into()));
+        if self.unwritten.len() >= UNSYNCED_PAGES_MAX {
+            self.file.take_if(|file| file.sync().is_err());
+            if self.file.is_some() {
+                self.unwritten.clear();
+            }
         }
         slot
     }

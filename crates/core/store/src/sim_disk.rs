@@ -3,13 +3,14 @@
 //! For every 4 KB page it keeps the durable contents beside the written ones, and the directory
 //! changes that no `sync_dir` has made durable. [`SimDisk::crash`] returns the disk as found after
 //! a crash of the machine or of the process. Every change counts as one step, and the power can be
-//! cut at any step.
+//! cut at any step. Space can be refused at any step, too.
 //!
 //! Caveats: a crash undoes directory changes strictly from the last one backwards, as on a
 //! journaling file system; and a page never mixes the contents of more than two writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::disk::{Disk, DiskFile};
@@ -52,6 +53,9 @@ struct SimDiskState {
     dropped_from_cache: Vec<String>,
     cut_at_step: Option<u64>,
     full_from_step: Option<u64>,
+    refusals: Option<RefusedSteps>,
+    refused: u64,
+    copies_on_write: bool,
     off: bool,
     fail_sync: Option<u64>,
     capacity_bytes: Option<u64>,
@@ -60,6 +64,13 @@ struct SimDiskState {
     holder: Option<u64>,
     locks: u64,
     has_rival: bool,
+}
+
+#[derive(Clone, Copy)]
+struct RefusedSteps {
+    start: u64,
+    end: u64,
+    percent: u64,
 }
 
 #[derive(Clone, Default)]
@@ -186,6 +197,7 @@ impl SimDisk {
         state.boots += u64::from(loss != CrashLoss::Nothing);
         state.cut_at_step = None;
         state.full_from_step = None;
+        state.refusals = None;
         state.off = false;
         state.fail_sync = None;
         state.ignores_syncs = false;
@@ -229,6 +241,27 @@ impl SimDisk {
     /// From this step on, no file can grow.
     pub fn fill_up_at(&self, step: u64) {
         self.lock_state().full_from_step = Some(step);
+    }
+
+    /// This share of these steps fails for lack of space, whatever they do. A refused write arrives in part. Before
+    /// that, and at a refused sync, the file may lose its unsynced pages, also for reads.
+    pub fn refuse_space(&self, steps: Range<u64>, percent: u64) {
+        let Range { start, end } = steps;
+        self.lock_state().refusals = Some(RefusedSteps {
+            start,
+            end,
+            percent,
+        });
+    }
+
+    /// The number of steps that [`SimDisk::refuse_space`] or [`SimDisk::copy_on_write`] have refused.
+    pub fn refused_steps(&self) -> u64 {
+        self.lock_state().refused
+    }
+
+    /// From now on, each write needs free space of its size, and each other change but a removal needs a page.
+    pub fn copy_on_write(&self) {
+        self.lock_state().copies_on_write = true;
     }
 
     /// The number of pages that were written but not synced.
@@ -333,6 +366,13 @@ impl SimFile {
         self.durable_len = self.data.len();
     }
 
+    /// The kernel has given up writing the unsynced pages, and has evicted them.
+    fn drop_unsynced(&mut self) {
+        for (page, old) in std::mem::take(&mut self.dirty) {
+            self.restore(page, &old, 0);
+        }
+    }
+
     /// Restores the durable contents of a page after its first `kept` bytes.
     fn restore(&mut self, page: usize, old: &[u8], kept: usize) {
         let start = page * PAGE_BYTES;
@@ -404,8 +444,13 @@ impl SimDiskState {
             .sum()
     }
 
-    /// Counts a step; after an error the change must not happen.
+    /// Counts a step that needs a page on a file system that copies on write.
     fn step(&mut self) -> io::Result<()> {
+        self.step_with(PAGE_BYTES as u64)
+    }
+
+    /// Counts a step; after an error the change must not happen.
+    fn step_with(&mut self, copied_bytes: u64) -> io::Result<()> {
         if self.off {
             return Err(power_is_off());
         }
@@ -414,7 +459,25 @@ impl SimDiskState {
             self.off = true;
             return Err(power_is_off());
         }
+        let is_planned = self.refusals.is_some_and(|it| {
+            (it.start..it.end).contains(&self.steps)
+                && Rng(it.start << 32 ^ self.steps).below(100) < it.percent
+        });
+        let lacks_room = self.copies_on_write
+            && (self.capacity_bytes)
+                .is_some_and(|it| it.saturating_sub(self.used()) < copied_bytes);
+        if is_planned || lacks_room {
+            self.refused += 1;
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         Ok(())
+    }
+
+    /// After a step on a file has failed.
+    fn drop_if_refused(&mut self, file: usize) {
+        if !self.off && Rng(self.steps).below(4) > 0 {
+            self.files[file].drop_unsynced();
+        }
     }
 
     fn room(&self, file: usize, len: u64) -> io::Result<()> {
@@ -508,7 +571,7 @@ impl Disk for SimDisk {
         if !state.names.contains_key(name) {
             return Err(not_found(name));
         }
-        state.step()?;
+        state.step_with(0)?;
         state.change(NameChange::Remove(name.to_owned()));
         Ok(())
     }
@@ -613,7 +676,8 @@ impl DiskFile for SimFileHandle {
         let bytes: Vec<u8> = bufs.iter().flat_map(|buf| buf.iter().copied()).collect();
         state.room(self.file, offset + bytes.len() as u64)?;
         let was_on = !state.off;
-        if let Err(error) = state.step() {
+        if let Err(error) = state.step_with(bytes.len() as u64) {
+            state.drop_if_refused(self.file);
             if was_on {
                 let arrived = Rng(state.steps).below(bytes.len() as u64 + 1) as usize;
                 state.files[self.file].write(&bytes[..arrived], offset as usize);
@@ -630,7 +694,8 @@ impl DiskFile for SimFileHandle {
 
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock_state();
-        state.step()?;
+        let stepped = state.step();
+        stepped.inspect_err(|_| state.drop_if_refused(self.file))?;
         state.syncs += 1;
         let fails = state.fail_sync == Some(state.syncs);
         let lies = state.ignores_syncs;

@@ -4,7 +4,11 @@
 //! The file of an unneeded segment takes the place of a zeroed spare. Its blocks are mapped and its
 //! pages cached, so writing it again costs half the CPU time. It has the name of a draft: a start
 //! removes it, and trusts only zeroed spares.
+//!
+//! A full file system may also refuse to remove a file. The disk then counts as full until the removal succeeds.
 
+use std::collections::VecDeque;
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -12,16 +16,23 @@ use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::{StoreError, is_full};
 use crate::format::SEGMENT_HEADER_BYTES;
 use crate::key_index;
+use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::recovery::DRAFT_ENDING;
 
 /// One for the next segment; two for essential entries and checkpoints while the disk is full.
 const SPARES: usize = 3;
+/// A new spare leaves free space of one of this many parts of its size, for names and small files.
+const MARGIN_PARTS: u64 = 64;
+pub(crate) const SPARE_PREFIX: &str = "spare-";
 
 /// Files with the size of a segment.
 pub(crate) struct SpareSegments {
     disk: Arc<dyn Disk>,
     segment_bytes: u64,
     state: Mutex<SpareSegmentsState>,
+    /// Files whose removal was refused, oldest first.
+    unremoved: Mutex<VecDeque<String>>,
+    /// Changed only under the lock of `state`.
     full: AtomicBool,
     /// The key index has blocks.
     has_index: AtomicBool,
@@ -62,7 +73,7 @@ impl SpareSegments {
         let mut state = SpareSegmentsState::default();
         let has_index = AtomicBool::new(key_index::is_there(&*disk));
         for name in disk.list("log").map_err(StoreError::io("log", "list"))? {
-            let Some(number) = name.strip_prefix("spare-") else {
+            let Some(number) = name.strip_prefix(SPARE_PREFIX) else {
                 continue;
             };
             let name = format!("log/{name}");
@@ -79,6 +90,7 @@ impl SpareSegments {
             disk,
             segment_bytes,
             state: Mutex::new(state),
+            unremoved: Mutex::default(),
             full: AtomicBool::new(false),
             has_index,
         })
@@ -134,8 +146,37 @@ impl SpareSegments {
             Err(error) => return Err(StoreError::io(&draft, "write")(error)),
         };
         if let Some(name) = surplus {
-            let removed = self.disk.remove(&name);
-            removed.map_err(StoreError::io(&name, "remove"))?;
+            self.discard(name)?;
+        }
+        Ok(true)
+    }
+
+    /// Removes a file if it is there: now, or when the file system allows it. Its name must not be used again.
+    pub fn discard(&self, name: String) -> Result<(), StoreError> {
+        self.remove_discarded(Some(name)).map(drop)
+    }
+
+    /// Whether a discarded file is still there.
+    pub fn has_discarded(&self) -> bool {
+        !self.unremoved().is_empty()
+    }
+
+    fn unremoved(&self) -> MutexGuard<'_, VecDeque<String>> {
+        let names = self.unremoved.lock();
+        names.expect("no holder of the spares panics")
+    }
+
+    /// Removes those files, and then `next`. Returns whether all are gone.
+    fn remove_discarded(&self, next: Option<String>) -> Result<bool, StoreError> {
+        let mut names = self.unremoved();
+        names.extend(next);
+        while let Some(name) = names.front() {
+            match self.disk.remove(name) {
+                Err(error) if is_full(&error) => return Ok(false),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                removed => removed.map_err(StoreError::io(name, "remove"))?,
+            }
+            names.pop_front();
         }
         Ok(true)
     }
@@ -148,23 +189,16 @@ impl SpareSegments {
         }
     }
 
-    /// Frees some disk space: deletes the key index, else one spare.
-    pub fn release_one(&self) -> Result<bool, StoreError> {
-        self.release_beyond(0)
-    }
-
-    /// The same, but leaves at least `kept` spares.
+    /// Frees some disk space: deletes the key index, else one spare, but leaves at least `kept` spares.
     pub fn release_beyond(&self, kept: usize) -> Result<bool, StoreError> {
         if self.release_index() {
             return Ok(true);
         }
+        if self.has_discarded() {
+            return self.remove_discarded(None);
+        }
         match self.take_beyond(kept) {
-            Some(name) => {
-                self.disk
-                    .remove(&name)
-                    .map_err(StoreError::io(&name, "remove"))?;
-                Ok(true)
-            }
+            Some(name) => self.remove_discarded(Some(name)),
             None => Ok(false),
         }
     }
@@ -179,8 +213,7 @@ impl SpareSegments {
         let extra = (bytes / self.segment_bytes) as usize;
         self.lock().extra = extra;
         while let Some(name) = self.take_beyond(SPARES + extra) {
-            let removed = self.disk.remove(&name);
-            removed.map_err(StoreError::io(&name, "remove"))?;
+            self.discard(name)?;
         }
         Ok(())
     }
@@ -189,24 +222,41 @@ impl SpareSegments {
         self.lock().count() as u64 * self.segment_bytes
     }
 
-    /// The disk had no space for another spare at the last try.
+    /// The disk has refused a call, or another spare, and the spares have not been complete since.
     pub fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
     }
 
-    /// Creates the missing spares. `Some(true)`: the disk has become full; `Some(false)`: it has
-    /// space again.
-    pub fn refill(&self) -> Result<Option<bool>, StoreError> {
-        let mut full = false;
+    /// Tells the owner if the disk has become full, or has space again. Returns whether that is news.
+    pub fn report(&self, is_full: bool, outbox: &StoreEvents) -> bool {
+        // The lock keeps the events of two threads in order.
+        let _state = self.lock();
+        let is_news = self.full.swap(is_full, Ordering::Relaxed) != is_full;
+        if is_news && is_full {
+            outbox.push(StoreEvent::DiskFull);
+        } else if is_news {
+            outbox.push(StoreEvent::DiskFreed);
+        }
+        is_news
+    }
+
+    /// Creates the missing spares. Returns whether the disk is full.
+    pub fn refill(&self) -> Result<bool, StoreError> {
+        let mut full = !self.remove_discarded(None)?;
+        let needed = self.segment_bytes + self.segment_bytes / MARGIN_PARTS;
         while self.is_short() && !full {
+            // An attempt that fails would take the last free blocks from the log for a moment.
+            if self.disk.free_bytes().is_some_and(|free| free < needed) {
+                full = !self.release_index();
+                continue;
+            }
             match self.make(self.segment_bytes) {
                 Ok((name, _)) => self.lock().zeroed.push(name),
                 Err(error) if error.is_full() => full = !self.release_index(),
                 Err(error) => return Err(error),
             }
         }
-        let was_full = self.full.swap(full, Ordering::Relaxed);
-        Ok((full != was_full).then_some(full))
+        Ok(full || self.has_discarded())
     }
 
     /// Creates a zeroed file of `bytes`, durable with its name.
@@ -214,24 +264,27 @@ impl SpareSegments {
         let name = {
             let mut state = self.lock();
             state.next += 1;
-            format!("log/spare-{}", state.next - 1)
+            format!("log/{SPARE_PREFIX}{}", state.next - 1)
         };
         let file = self
             .disk
             .create(&name)
             .map_err(StoreError::io(&name, "create"))?;
-        if let Err(error) = file.allocate(bytes) {
-            if is_full(&error) {
-                self.disk
-                    .remove(&name)
-                    .map_err(StoreError::io(&name, "remove"))?;
+        let made = file
+            .allocate(bytes)
+            .map_err(StoreError::io(&name, "allocate"))
+            .and_then(|()| file.sync_data().map_err(StoreError::io(&name, "sync")))
+            .and_then(|()| {
+                let synced = self.disk.sync_dir("log");
+                synced.map_err(StoreError::io("log", "sync"))
+            });
+        match made {
+            Ok(()) => Ok((name, file)),
+            Err(error) if error.is_full() => {
+                drop(file);
+                self.discard(name).and(Err(error))
             }
-            return Err(StoreError::io(&name, "allocate")(error));
+            Err(error) => Err(error),
         }
-        file.sync_data().map_err(StoreError::io(&name, "sync"))?;
-        self.disk
-            .sync_dir("log")
-            .map_err(StoreError::io("log", "sync"))?;
-        Ok((name, file))
     }
 }

@@ -40,12 +40,14 @@ use crate::known_damage::KnownDamage;
 use crate::loaded_record::{LoadedRecord, RecordBuffer};
 use crate::log_entry::LogEntry;
 use crate::log_queue::{JobPriority, LogJob, LogQueue};
-use crate::log_thread::{CheckpointRequest, LogThread, StoreEvent, StoreEvents};
+use crate::log_thread::{CheckpointRequest, LogGroup, LogThread, StoreEvent, StoreEvents};
 use crate::log_writer::LogWriter;
 use crate::page_file::{PAGE_BYTES, PageAllocator, PageSlotSet};
+use crate::page_writer::PageWriter;
 use crate::pool::StorePool;
 use crate::record_reader::RecordReader;
 use crate::recovery::CutEnd;
+use crate::refusals::SpaceRefusals;
 use crate::retired::{RetiredSegment, RetiredSegments};
 use crate::scrub::LogScrub;
 use crate::segment::{SegmentTable, ShardRange, seal_room};
@@ -93,6 +95,7 @@ pub struct Store {
     pub(crate) kept: Arc<Mutex<KeptCheckpoints>>,
     retired: Arc<RetiredSegments>,
     spares: Arc<SpareSegments>,
+    refusals: Arc<SpaceRefusals>,
     disk: Arc<dyn Disk>,
     compacting: bool,
     driver: StoreDriver,
@@ -156,6 +159,7 @@ impl Store {
         let whole = Arc::new(WholeLog::new(member.is_some()));
         let node = opened.node;
         let pages = Arc::new(opened.pages);
+        let page_writer = Arc::new(PageWriter::new(pages.clone()));
         let spares = Arc::new(SpareSegments::open(disk.clone(), segment_bytes)?);
         let table = Arc::new(Mutex::new(opened.table));
         let log = LogWriter::begin(
@@ -189,6 +193,7 @@ impl Store {
         let queue = Arc::new(LogQueue::new(options.sync_pause_max, member.is_some()));
         let tasks = Arc::new(StoreTasks::default());
         let outbox = Arc::new(StoreEvents::new(options.waker));
+        let refusals = Arc::new(SpaceRefusals::new(spares.clone(), outbox.clone()));
         tasks.push(StoreTask::Refill);
         if let Some(pace) = options.scrub {
             let scrub = Box::new(LogScrub::new(pace));
@@ -204,7 +209,9 @@ impl Store {
         tasks.return_index(Box::new(index), Some(KEY_INDEX_DELAY));
         let engine = LogThread {
             log,
-            pages: pages.clone(),
+            group: LogGroup::default(),
+            pages: page_writer.clone(),
+            refusals: refusals.clone(),
             spares: spares.clone(),
             table: table.clone(),
             queue: queue.clone(),
@@ -222,7 +229,9 @@ impl Store {
             node,
             reader: RecordReader::new(disk.clone(), node, table.clone()),
             pages,
+            page_writer,
             spares: spares.clone(),
+            refusals: refusals.clone(),
             table: table.clone(),
             tasks: tasks.clone(),
             outbox: outbox.clone(),
@@ -263,6 +272,7 @@ impl Store {
             kept,
             retired,
             spares,
+            refusals: refusals.clone(),
             disk,
             compacting: false,
             driver: drive(engine, pool)?,
@@ -281,8 +291,8 @@ impl Store {
         store.update_floors();
         let record = member.as_ref().map(|file| file.record());
         let writer = |file| match store.driver {
-            StoreDriver::Threads(..) => MemberWriter::thread(file, store.outbox.clone()),
-            StoreDriver::Manual(..) => Ok(MemberWriter::Manual(file, Vec::new())),
+            StoreDriver::Threads(..) => MemberWriter::thread(file, store.outbox.clone(), refusals),
+            StoreDriver::Manual(..) => Ok(MemberWriter::Manual(file, Vec::new(), refusals)),
         };
         store.member = member.map(writer).transpose()?;
         Ok((

@@ -97,6 +97,8 @@ pub(crate) struct SyncRecord {
     node: NodeId,
     boot: u128,
     is_sync_due: AtomicBool,
+    /// A call was refused, and may have dropped the last write.
+    is_lost: AtomicBool,
 }
 
 impl SyncRecord {
@@ -113,6 +115,7 @@ impl SyncRecord {
                 node,
                 boot: disk.boot_id().unwrap_or(0),
                 is_sync_due: AtomicBool::new(false),
+                is_lost: AtomicBool::new(false),
             };
             write_at(
                 &*record.file,
@@ -132,14 +135,27 @@ impl SyncRecord {
 
     /// Returns whether the caller must arrange a [`SyncRecord::sync`]. Otherwise one is pending.
     pub fn write(&self, position: u64, last: LastEntry) -> Result<bool, StoreError> {
+        self.is_lost.store(false, Ordering::Relaxed);
         let written = write_at(&*self.file, &self.encode(self.boot, position, last), 0);
-        written.map_err(StoreError::io(FILE, "write"))?;
+        written.map_err(|error| self.fail("write", error))?;
         Ok(!self.is_sync_due.swap(true, Ordering::AcqRel))
     }
 
     pub fn sync(&self) -> Result<(), StoreError> {
         self.is_sync_due.swap(false, Ordering::AcqRel);
-        self.file.sync_data().map_err(StoreError::io(FILE, "sync"))
+        let synced = self.file.sync_data();
+        synced.map_err(|error| self.fail("sync", error))
+    }
+
+    #[cold]
+    fn fail(&self, what: &'static str, error: io::Error) -> StoreError {
+        self.is_lost.store(true, Ordering::Relaxed);
+        StoreError::io(FILE, what)(error)
+    }
+
+    /// Whether it must be written again.
+    pub fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
     }
 
     /// Nothing is written to the log any more.

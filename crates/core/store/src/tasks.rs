@@ -53,6 +53,8 @@ pub(crate) enum StoreTask {
     /// Search by key, or build a block of the key index, slice by slice.
     Keys(Box<KeyIndex>, Vec<KeyIndexRequest>),
     SyncRecord(Arc<SyncRecord>),
+    /// Sync the page file, so that its new pages leave the memory.
+    SyncPages,
     /// Remove the file `log/doubt`.
     EndDoubt,
     /// Read the next slice.

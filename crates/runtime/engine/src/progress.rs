@@ -39,6 +39,16 @@ impl BrokerEngine {
         self.records.store.stall()
     }
 
+    /// Whether the log waits for space, because even the reserve of its full disk is used up.
+    pub fn is_waiting_for_space(&self) -> bool {
+        self.records.store.is_waiting_for_space()
+    }
+
+    /// Lets the log wait then. Otherwise the engine fails.
+    pub fn set_waits_for_space(&mut self, waits: bool) {
+        self.records.store.set_waits_for_space(waits);
+    }
+
     pub fn log_progress(&self) -> LogProgress {
         let store = &self.records.store;
         let term = self.replica().map_or(store.last_term(SHARD), Replica::term);

@@ -636,6 +636,7 @@ impl Reactor {
 fn check_alarms(monitor: &mut ResourceMonitor, engine: &BrokerEngine, now: Instant) -> Alarms {
     monitor.follows = engine.role() == engine::EngineRole::Follows;
     monitor.store_is_full(engine.disk_full());
+    monitor.log_is_waiting(engine.is_waiting_for_space());
     monitor.set_garbage_bytes(engine.space().garbage_bytes);
     monitor.check(now, engine.held_bytes() as u64)
 }

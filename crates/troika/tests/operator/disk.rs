@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
@@ -15,6 +16,7 @@ use crate::machine::{may_mount, shell_with_own_mounts};
 use crate::released_members::{holds, row, rows, start, until};
 use crate::server::OperatorServer;
 use crate::upgrade::fixture;
+use crate::waiting;
 
 const MB: u64 = 1_000_000;
 
@@ -226,4 +228,64 @@ fn a_stuck_alarm_of_b3e03e10_ends_at_the_first_start() {
     done(dir, "send queue://kept --body new");
     holds(dir, "kept", &["k0", "k1", "k2", "new"]);
     holds(dir, "backlog", &[]);
+}
+
+/// Holes in place of all reserved space stand for a file system that reserves none.
+#[test]
+fn a_log_without_space_waits_and_fails_the_readiness_probe() {
+    if !may_mount("disk::a_log_without_space_waits_and_fails_the_readiness_probe") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "limits.disk_free_bytes = 1000000").unwrap();
+    let node = SmallDiskServer::start(dir, "true");
+    let probe = |name: &str| {
+        let request = format!("GET /health/{name} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        send(node.address("metrics"), request.as_bytes())
+    };
+    done(dir, "queue declare orders");
+    done(dir, "send queue://orders --body before");
+    let log = dir.join("data/log");
+    let files = || fs::read_dir(&log).unwrap().map(|it| it.unwrap().path());
+    let has_size = |file: &Path| fs::metadata(file).is_ok_and(|it| it.len() > MB);
+    waiting::until("the spares", || {
+        files().filter(|it| has_size(it)).count() == 4
+    });
+    for file in files().filter(|it| has_size(it)) {
+        let mut punch = Command::new("fallocate");
+        let is_spare = file.to_string_lossy().contains("spare-");
+        punch.args([
+            "--punch-hole",
+            "--length",
+            "64M",
+            "--offset",
+            if is_spare { "0" } else { "16K" },
+        ]);
+        assert!(punch.arg(file).status().unwrap().success());
+    }
+    let filler = dir.join("data/../filler");
+    assert!(fs::write(&filler, vec![0; 110 * MB as usize]).is_err());
+
+    thread::scope(|scope| {
+        let change = format!(
+            "rabbitmqctl set_global_parameter large \"{}\"",
+            "x".repeat(30_000)
+        );
+        let change = scope.spawn(move || done(dir, &change));
+        waiting::until("not ready", || probe("ready").status == 503);
+        assert!(probe("ready").body.contains("the log waits for disk space"));
+        assert_eq!(probe("live").status, 200);
+        until(dir, "status", |status| {
+            let mut findings = rows(&status["diagnosis"]["findings"]);
+            findings.any(|it| it["code"] == "disk_stalled")
+        });
+        assert!(!change.is_finished());
+        fs::remove_file(&filler).unwrap();
+    });
+    assert_eq!(probe("ready").status, 200);
+    until(dir, "status", |status| status["disk_alarm"] == false);
+    done(dir, "send queue://orders --body after");
+    assert_eq!(rows(&shown(dir, "queue peek orders")).count(), 2);
+    assert!(node.server.log().contains("the log is written again"));
 }

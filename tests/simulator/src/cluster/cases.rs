@@ -386,6 +386,71 @@ fn with_all_disks_full_there_is_a_leader_and_removing_messages_frees_them() {
     }
 }
 
+/// The disks of a follower, of the leader, or of all members refuse calls of every kind for some time.
+#[test]
+fn members_wait_for_space_and_lose_no_confirmed_message() {
+    for seed in support::tiered_seeds(0..12) {
+        let mut cluster = cluster_on(SimDisk::new());
+        cluster.await_agreement().unwrap();
+        cluster.await_lead().unwrap();
+        let starts = |it: &SimCluster| Vec::from_iter(it.machines.iter().map(|it| it.starts));
+        let (leader, starts_before) = (cluster.serving, starts(&cluster));
+        let refusing = match seed % 3 {
+            0 => vec![(leader + 1) % MEMBERS],
+            1 => vec![leader],
+            _ => Vec::from_iter(0..MEMBERS),
+        };
+        for at in refusing.iter().copied() {
+            let machine = &mut cluster.machines[at];
+            machine.engine_mut().unwrap().set_waits_for_space(true);
+            let percent = [100, 20][(seed / 3 % 2) as usize];
+            let first = machine.disk.steps() + 3 * seed;
+            machine.disk.refuse_space(first..u64::MAX, percent);
+        }
+        let mut confirms = 0;
+        for round in 0..600 {
+            if round == 400 {
+                let disks = cluster.machines.iter().map(|machine| &machine.disk);
+                disks.for_each(|disk| disk.refuse_space(0..0, 0));
+            }
+            cluster.troubled = cluster.time;
+            if round % 10 == 0 && cluster.machines[cluster.serving].leads() {
+                publish(&mut cluster, 20);
+            }
+            match cluster.turn(Alarms::NONE) {
+                Ok(_) => confirms += take_confirms(&mut cluster),
+                Err(SimFailure::LeadEnded) => {
+                    // Without a disk that works, nobody leads.
+                    if refusing.len() == MEMBERS {
+                        let disks = cluster.machines.iter().map(|machine| &machine.disk);
+                        disks.for_each(|disk| disk.refuse_space(0..0, 0));
+                    }
+                    cluster.await_lead().unwrap();
+                }
+                Err(failure) => panic!("seed {seed}: {failure:?}"),
+            }
+        }
+        cluster.await_agreement().unwrap();
+        cluster.await_lead().unwrap();
+        assert_eq!(starts(&cluster), starts_before, "seed {seed}");
+        publish(&mut cluster, 1);
+        assert!(run(&mut cluster).unwrap() > 0, "seed {seed}");
+        cluster.await_agreement().unwrap();
+        for (at, machine) in cluster.machines.iter().enumerate() {
+            let engine = machine.engine().unwrap();
+            assert!(
+                messages(engine) > confirms as u64 && !engine.disk_full(),
+                "seed {seed}"
+            );
+            assert_eq!(
+                machine.disk.refused_steps() > 0,
+                refusing.contains(&at),
+                "seed {seed}"
+            );
+        }
+    }
+}
+
 #[test]
 fn a_handover_confirms_what_is_decided_and_drops_what_comes_later() {
     let mut cluster = cluster_on(SimDisk::new());

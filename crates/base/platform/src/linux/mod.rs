@@ -12,7 +12,7 @@ use std::num::NonZeroU64;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::os::unix::net;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use rustix::process::{Gid, Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit}
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::{DiskSpace, KernelText, Platform, ProcessSize, ReadAhead, ShortPath, extend};
+use crate::{DiskSpace, KernelText, Platform, ProcessSize, ReadAhead, ShortPath};
 
 pub(crate) struct Linux;
 
@@ -102,7 +102,7 @@ impl Platform for Linux {
     fn allocate(&self, file: &File, len: u64) -> io::Result<()> {
         match fallocate(file, FallocateFlags::empty(), 0, len) {
             Ok(()) => Ok(()),
-            Err(Errno::OPNOTSUPP) => extend(file, len),
+            Err(Errno::OPNOTSUPP) => append_zeros(file, len),
             Err(error) => Err(error.into()),
         }
     }
@@ -275,6 +275,16 @@ fn bytes_of_row(text: &str, label: &str) -> Option<u64> {
     Some(kilobytes << 10)
 }
 
+/// Reserves space without `fallocate`. A hole would reserve nothing, and its deletion would free nothing.
+fn append_zeros(file: &File, len: u64) -> io::Result<()> {
+    let zeros = vec![0; 128 << 10];
+    for offset in (file.metadata()?.len()..len).step_by(zeros.len()) {
+        let count = (len - offset).min(zeros.len() as u64) as usize;
+        file.write_all_at(&zeros[..count], offset)?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -284,6 +294,20 @@ mod tests {
         let text = "MemFree:  1 kB\nMemTotal:       16303412 kB\n";
         assert_eq!(bytes_of_row(text, "MemTotal:"), Some(16_303_412 * 1024));
         assert_eq!(bytes_of_row("MemTotal: many", "MemTotal:"), None);
+    }
+
+    #[test]
+    fn appended_zeros_take_blocks_and_overwrite_nothing() {
+        let path = std::env::temp_dir().join(format!("troika-zeros-{}", std::process::id()));
+        fs::write(&path, "kept").unwrap();
+        let file = OpenOptions::new().write(true).open(&path).unwrap();
+        append_zeros(&file, 300_000).unwrap();
+        append_zeros(&file, 2).unwrap();
+        let found = fs::read(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        let mut expected = b"kept".to_vec();
+        expected.resize(300_000, 0);
+        assert!(found == expected && file.metadata().unwrap().blocks() * 512 >= 300_000);
     }
 }
 

@@ -2,29 +2,40 @@
 //! a checkpoint. A single node has no such thread.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 
 use crate::error::StoreError;
 use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::member::{MemberFile, MemberRecord};
+use crate::refusals::{RETRY_PAUSE, SpaceRefusals};
 
 pub(super) enum MemberWriter {
     Thread(Sender<MemberRecord>, JoinHandle<()>),
     /// The records wait for [`MemberWriter::step`].
-    Manual(MemberFile, Vec<MemberRecord>),
+    Manual(MemberFile, Vec<MemberRecord>, Arc<SpaceRefusals>),
 }
 
 impl MemberWriter {
     pub fn thread(
         mut file: MemberFile,
         outbox: Arc<StoreEvents>,
+        refusals: Arc<SpaceRefusals>,
     ) -> Result<MemberWriter, StoreError> {
         let (sender, receiver) = channel();
         let work = move || {
-            while let Ok(first) = receiver.recv() {
-                let records: Vec<_> = [first].into_iter().chain(receiver.try_iter()).collect();
-                if let Err(fault) = write(&mut file, &records, &outbox) {
+            let mut records = Vec::new();
+            loop {
+                let next = if records.is_empty() {
+                    receiver.recv().map_err(RecvTimeoutError::from)
+                } else {
+                    receiver.recv_timeout(RETRY_PAUSE)
+                };
+                if matches!(next, Err(RecvTimeoutError::Disconnected)) {
+                    return;
+                }
+                records.extend(next.into_iter().chain(receiver.try_iter()));
+                if let Err(fault) = write(&mut file, &mut records, &outbox, &refusals) {
                     return outbox.push(StoreEvent::Fault(fault));
                 }
             }
@@ -40,7 +51,7 @@ impl MemberWriter {
                 // The thread ends only after it has reported a fault.
                 let _ = sender.send(record);
             }
-            MemberWriter::Manual(_, records) => records.push(record),
+            MemberWriter::Manual(_, records, _) => records.push(record),
         }
     }
 
@@ -48,7 +59,7 @@ impl MemberWriter {
     pub fn step(&mut self, outbox: &StoreEvents) -> Result<(), StoreError> {
         match self {
             MemberWriter::Thread(..) => Ok(()),
-            MemberWriter::Manual(file, records) => write(file, &std::mem::take(records), outbox),
+            MemberWriter::Manual(file, records, refusals) => write(file, records, outbox, refusals),
         }
     }
 
@@ -64,16 +75,20 @@ impl MemberWriter {
     }
 }
 
-/// The last record replaces the others, so it answers for all.
+/// The last record replaces the others, so it answers for all. They stay while they wait for space.
 fn write(
     file: &mut MemberFile,
-    records: &[MemberRecord],
+    records: &mut Vec<MemberRecord>,
     outbox: &StoreEvents,
+    refusals: &SpaceRefusals,
 ) -> Result<(), StoreError> {
     if let Some(last) = records.last() {
-        file.write(*last)?;
+        match refusals.with_reserve(|| file.write(*last)) {
+            Err(error) if refusals.may_wait_after(&error) => return Ok(()),
+            written => written?,
+        }
     }
-    for _ in records {
+    for _ in records.drain(..) {
         outbox.push(StoreEvent::MemberWritten);
     }
     Ok(())

@@ -1,5 +1,7 @@
 //! What the files take, and what keeps each segment on the disk. The owner plans checkpoints and compactions by it.
 
+use std::sync::atomic::Ordering;
+
 use super::Store;
 use crate::ids::{LogIndex, LogShard, SegmentKey};
 use crate::log_queue::{JobPriority, LogJob};
@@ -156,6 +158,17 @@ impl Store {
     /// Whether the disk is full: ordinary entries are refused.
     pub fn disk_full(&self) -> bool {
         self.full
+    }
+
+    /// Whether writes wait when the reserve of a full disk is used up. By default that is a
+    /// [fault](crate::Completion::Fault), so that a tool ends.
+    pub fn set_waits_for_space(&mut self, waits: bool) {
+        self.refusals.may_wait.store(waits, Ordering::Relaxed);
+    }
+
+    /// Whether the log waits for space: nothing becomes durable.
+    pub fn is_waiting_for_space(&self) -> bool {
+        self.refusals.is_log_waiting.load(Ordering::Relaxed)
     }
 
     /// Whether the disk nears its alarm.

@@ -81,6 +81,8 @@ fn a_damaged_page_is_never_handed_out() {
     let disk = SimDisk::new();
     let mut life = TestStore::begin(&disk).unwrap();
     let slot = life.store.write_page(&page(3));
+    // Until it is synced, a page is read from memory.
+    life.checkpoint(0);
     life.step();
     for bit in 4096 * 8..(4096 + 32 + page(3).len()) * 8 {
         let (byte, bit) = (bit / 8, (bit % 8) as u8);

@@ -15,6 +15,7 @@
 //! | torn write | every byte of an entry, the rest zero or old | `faults` |
 //! | failing sync | every sync of the workloads, and pages that the kernel wrongly marks as clean | `faults` |
 //! | disk full | from every step of the workloads on; at every 2 KB of capacity | `full` |
+//! | no space for a call of any kind, unsynced pages dropped | every step, and at random; during a start | `refusals` |
 //! | crash, failing sync during compaction on a full disk | every step and sync of it | `full` |
 //! | checkpoints and compaction while a backup is copied | between all its files | `backup` |
 //! | repeated starts | twenty on a full disk | `full` |
@@ -52,6 +53,7 @@ mod member_faults;
 mod member_model;
 mod read_cost;
 mod real_disk;
+mod refusals;
 mod replay_pages;
 mod replication;
 mod reuse;

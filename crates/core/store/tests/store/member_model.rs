@@ -147,6 +147,21 @@ impl PossibleLogs {
 }
 
 impl ModelledMember {
+    pub fn store(&mut self) -> &mut Store {
+        &mut self.store
+    }
+
+    /// Only waits. Returns whether all writes are then durable, and the disk has room.
+    pub fn recovers(&mut self) -> bool {
+        for _ in 0..3 {
+            self.store.idle();
+            self.poll();
+        }
+        !self.has_failed
+            && !self.store.disk_full()
+            && self.store.synced_write() == self.store.last_write()
+    }
+
     pub fn possible_logs(&self) -> PossibleLogs {
         PossibleLogs {
             logs: self.history[self.store.synced_write().0 as usize..].to_vec(),

@@ -187,7 +187,7 @@ impl LogCleaner {
         Some(since.plus(delay_ms).max(self.checkpoint_allowed))
     }
 
-    /// How many pages a checkpoint may write that it can do without. A page that finds no space stops the node.
+    /// How many pages a checkpoint may write that it can do without. A page that finds no space takes the reserve.
     pub fn optional_pages_max(&self) -> usize {
         (self.state.headroom_bytes / 2 / store::PAGE_BYTES as u64) as usize
     }

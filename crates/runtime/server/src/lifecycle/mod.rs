@@ -1,5 +1,6 @@
 //! The life of the process: its start, reloads, signals and its stop.
 
+mod full_disk;
 pub(crate) mod reload;
 pub(crate) mod serve;
 pub(crate) mod service_manager;

@@ -450,8 +450,10 @@ fn open_engine(
         *damage = joining::read_verdict(&**disk)?.or(superseded);
     }
     if damage.is_none() {
-        let woken = Arc::clone(&wake);
-        match BrokerEngine::open_checked(&settings, disk.clone(), woken, clock, Some(&check)) {
+        let open = || {
+            BrokerEngine::open_checked(&settings, disk.clone(), wake.clone(), clock, Some(&check))
+        };
+        match super::full_disk::open_with_room(&**disk, open) {
             Ok(engine) => return Ok(engine),
             Err(error) => *damage = Some(ServerError::from(error).into_damage(config)?),
         }

@@ -29,6 +29,8 @@ const STOP_REASON: &str = "broker forced connection closure with reason 'shutdow
 
 impl Reactor {
     pub fn shut_down(mut self) -> Result<(), ServerError> {
+        // A stop must end, also on a full disk.
+        self.event_loop.engine.set_waits_for_space(false);
         self.listeners.clear();
         self.dials = Dials::default();
         self.discovery.set_groups(&[]);

@@ -97,6 +97,7 @@ pub struct ResourceMonitor {
     is_unreported: bool,
     next_check: Option<Instant>,
     store_is_full: bool,
+    log_is_waiting: bool,
     /// A follower's lack of space blocks nobody while the others make a majority.
     pub follows: bool,
     shortage: DiskShortage,
@@ -125,6 +126,7 @@ impl ResourceMonitor {
             is_unreported: false,
             next_check: None,
             store_is_full: false,
+            log_is_waiting: false,
             follows: false,
             shortage: DiskShortage::new(config.limits.disk_cleaning_percent),
             disk_recovered_since: None,
@@ -181,6 +183,22 @@ impl ResourceMonitor {
     /// Sets whether the store reports a full disk.
     pub fn store_is_full(&mut self, is_full: bool) {
         self.store_is_full = is_full;
+    }
+
+    /// Sets whether the log waits for space. Logs a change.
+    pub fn log_is_waiting(&mut self, is_waiting: bool) {
+        match (
+            std::mem::replace(&mut self.log_is_waiting, is_waiting),
+            is_waiting,
+        ) {
+            (false, true) => tracing::error!(
+                "the log waits for disk space, and its reserve is used up: this node stores nothing, not \
+                 even acknowledgements; free some space in the file system of {}",
+                self.data_dir.display()
+            ),
+            (true, false) => tracing::warn!("the log is written again"),
+            (false, false) | (true, true) => {}
+        }
     }
 
     /// Applies the limits of a configuration that was loaded again. If it has the same as before,

@@ -175,6 +175,59 @@ fn from_any_full_disk_a_purge_lets_publishers_go_on() {
     });
 }
 
+/// Another program takes the last block, and each change then needs a new one, as on btrfs.
+#[test]
+fn a_full_disk_that_copies_on_write_is_freed_by_a_purge() {
+    for_seeds(8, |mut world| {
+        world.load = DrawnLoad {
+            body_bytes_max: 6000,
+            late_share: 5,
+            parked_share: 80,
+            expiring_share: 0,
+            fan_out: 1,
+            lifetime_ms: 1 << 30,
+            ..world.load
+        };
+        while world.live_bytes() < 16 * SEGMENT_BYTES {
+            world.loaded_tick();
+        }
+        let disk = world.node.disk.clone();
+        disk.copy_on_write();
+        disk.set_capacity(Some(disk.used_bytes()));
+        for tick in 0.. {
+            assert!(tick < 1000, "the disk never fills");
+            world.loaded_tick();
+            if tick >= TICKS_PER_SECOND && world.has_alarm() {
+                break;
+            }
+        }
+        assert!(disk.refused_steps() > 0);
+        world.purge();
+        world.wait_seconds(10);
+        check_quiet_minute(&mut world);
+    });
+}
+
+#[test]
+fn refusals_of_any_call_lose_nothing_and_end_by_waiting() {
+    for_seeds(8, |mut world| {
+        let disk = world.node.disk.clone();
+        for percent in [2, 100, 30] {
+            disk.refuse_space(disk.steps() + world.rng.below(200)..u64::MAX, percent);
+            for _ in 0..2 {
+                (0..TICKS_PER_SECOND).for_each(|_| world.loaded_tick());
+                world.wait_seconds(1);
+            }
+            disk.refuse_space(0..0, 0);
+            world.wait_seconds(2);
+            assert!(!world.has_alarm(), "after {percent} %");
+        }
+        assert!(disk.refused_steps() > 0);
+        world.crash();
+        check_quiet_minute(&mut world);
+    });
+}
+
 #[test]
 fn the_index_pages_of_purged_messages_leave_the_disk() {
     let mut world = SpaceWorld::new(0);

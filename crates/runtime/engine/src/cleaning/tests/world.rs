@@ -103,10 +103,12 @@ impl SpaceWorld {
 
     /// The defaults, each a 1024th.
     fn open(disk: &SimDisk) -> CompactionHarness {
-        CompactionHarness::open_with(disk, GARBAGE_BYTES, |options| {
+        let mut node = CompactionHarness::open_with(disk, GARBAGE_BYTES, |options| {
             options.checkpoint_bytes = 2 * SEGMENT_BYTES;
             options.compaction_bytes_per_second = SEGMENT_BYTES / 2;
-        })
+        });
+        node.event_loop.engine.set_waits_for_space(true);
+        node
     }
 
     pub fn crash(&mut self) {
@@ -164,6 +166,14 @@ impl SpaceWorld {
         for _ in 0..ticks {
             (0..STEPS_PER_TICK).for_each(|_| self.step());
             self.end_due_messages();
+        }
+    }
+
+    /// Waits, and lets the store do its idle work once a second.
+    pub fn wait_seconds(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.node.event_loop.engine.records.store.idle();
+            self.wait_ticks(TICKS_PER_SECOND);
         }
     }
 
