@@ -127,6 +127,36 @@ tests:
             exp_annotations:
               summary: "The disk of a will be full in about four hours"
 
+  - name: backups that stop, go on, and never begin
+    interval: 5m
+    input_series:
+      - series: 'troika_last_backup_timestamp_seconds{instance="stopped"}'
+        values: "60x330"
+      - series: 'troika_last_backup_timestamp_seconds{instance="daily"}'
+        values: "60x288 86460x42"
+      - series: 'troika_last_backup_timestamp_seconds{instance="never"}'
+        values: "0x330"
+    alert_rule_test:
+      - eval_time: 25h
+        alertname: TroikaBackupIsOld
+        exp_alerts: []
+      - eval_time: 25h
+        alertname: TroikaNoBackup
+        exp_alerts: []
+      - eval_time: 27h
+        alertname: TroikaBackupIsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: stopped}
+            exp_annotations:
+              summary: "The last backup of stopped is more than 26 hours old"
+              description: "Look at the job that runs `troika backup`."
+      - eval_time: 27h
+        alertname: TroikaNoBackup
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: never}
+            exp_annotations:
+              summary: "No backup of never was ever completed"
+
   - name: a shovel that keeps failing, a paused one, and a connector to a pair
     interval: 1m
     input_series:

@@ -41,6 +41,22 @@ groups:
           summary: "Compaction slows the publishers at {{ $labels.instance }}"
           description: "Garbage arises faster than the disk can compact it."
 
+      # Both rules expect a backup each day. Every member of a cluster reports the same time.
+      - alert: TroikaBackupIsOld
+        expr: time() - (troika_last_backup_timestamp_seconds > 0) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.instance }} is more than 26 hours old"
+          description: "Look at the job that runs `troika backup`."
+
+      - alert: TroikaNoBackup
+        expr: troika_last_backup_timestamp_seconds == 0
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup of {{ $labels.instance }} was ever completed"
+
       - alert: TroikaLogDamaged
         expr: troika_log_damaged == 1
         for: 1m

@@ -988,6 +988,13 @@ export interface JmsView {
 /** Why a member lags. */
 export type LagCode = "disconnected" | "disk_full" | "below_floor" | "disk_stalled" | "link_stalled" | "too_slow" | "catching_up" | "applying" | "other";
 
+/** The last backup that was completed and verified. In a cluster, that of any member. */
+export interface LastBackup {
+  age_seconds: number;
+  /** In milliseconds since 1970. */
+  completed_ms: number;
+}
+
 export interface LeaderChangeRow {
   /** `null`: from then on there was none. */
   leader: string | null;
@@ -2582,6 +2589,8 @@ export interface ServerStatus {
   hold?: HoldStatus;
   /** An operator has suspended the listeners. */
   is_suspended: boolean;
+  /** Absent if none is known. */
+  last_backup?: LastBackup;
   listeners: ListenerStatus[];
   memory_alarm: boolean;
   memory_bytes: number | null;

@@ -9,6 +9,7 @@
 //!   files, and repeating the command completes it.
 
 mod check;
+mod completion;
 mod create;
 mod directory_writer;
 mod earlier;
@@ -140,6 +141,8 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
     if let Some(why) = &held.begun.incomplete {
         let warning = format!("{why}, so the backup may lack confirmed messages");
         summary.warnings.push(warning);
+    } else {
+        completion::record(data_dir);
     }
     Ok(summary)
 }

@@ -68,6 +68,13 @@ fn print_status(status: &ServerStatus) {
     if let Some(disk) = &status.disk {
         say!("{}", disk_line(disk));
     }
+    match status.last_backup {
+        Some(backup) => {
+            let age = humantime::format_duration(Duration::from_secs(backup.age_seconds));
+            say!("last backup: {age} ago");
+        }
+        None => say!("last backup: none"),
+    }
     if status
         .cluster
         .as_ref()

@@ -54,6 +54,7 @@ pub(super) fn answer(
             })?;
             answer(handle, BackupRequest::Extend { id }, emit)
         }
+        BackupRequest::Completed => crate::last_backup::record(handle).map(|()| json!({})),
         BackupRequest::End { id } => {
             ask(handle, move |engine, _| engine.end_backup(id))?;
             tracing::info!("backup ended");

@@ -58,6 +58,7 @@ mod group_offsets;
 mod groups;
 mod hold;
 pub mod kinds;
+pub mod last_backup;
 pub mod lists;
 mod login_check;
 mod memory;

@@ -283,6 +283,9 @@ impl ControlState {
         if RequestPlace::of(request) == RequestPlace::Node {
             return self.execute(request, emit);
         }
+        if matches!(request, ControlRequest::Backup(_)) {
+            crate::last_backup::check_version(&self.handle)?;
+        }
         if let Some((forwarding, _)) = self.to_leader() {
             return self.forward(forwarding, request, emit);
         }

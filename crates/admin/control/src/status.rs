@@ -62,6 +62,7 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         certificate: state.certificate.as_deref().map(certificate),
         environment: state.environment.clone(),
         cluster,
+        last_backup: super::last_backup::read(&state.handle)?,
     };
     match count_objects(&state.handle, &topology, &mut status) {
         Ok(())

@@ -452,6 +452,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/changes": get(Administrator, administration::changes, "Who changed what, and when");
     "/troika/report":
         get(Administrator, administration::report, "The state of the server in one file, for a report") by Node;
+    "/troika/backup": get(Monitoring, troika::backup, "When the last backup was completed; nothing if none was");
     "/troika/cluster":
         get(Monitoring, troika::cluster, "Who leads, and who lags; nothing on a single node") by NodeAlone;
     "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong") by Node;

@@ -5,8 +5,8 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, MemoryHolders,
-    MessageRow, SearchExtent, TransferOutcome,
+    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, LastBackup,
+    MemoryHolders, MessageRow, SearchExtent, TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::{ClusterCommand, ClusterStatus};
@@ -51,6 +51,11 @@ pub(super) fn disk(request: &ApiRequest) -> ApiResult<DiskReport> {
 
 pub(super) fn memory(request: &ApiRequest) -> ApiResult<MemoryHolders> {
     Ok(ApiReply::json(&request.ask(&question::memory())?.result))
+}
+
+pub(super) fn backup(request: &ApiRequest) -> ApiResult<Option<LastBackup>> {
+    let last = control::last_backup::read(&request.control().handle)?;
+    Ok(ApiReply::optional(last))
 }
 
 pub(super) fn cluster(request: &ApiRequest) -> ApiResult<Option<ClusterStatus>> {

@@ -396,6 +396,8 @@ pub enum BackupRequest {
     End {
         id: u64,
     },
+    /// A backup of this node is complete and verified. The leader stores the time.
+    Completed,
 }
 
 /// The resource that an alarm is about.

@@ -236,6 +236,7 @@ fn answers_are_as_described() {
     };
     api.change(CHANGES);
     done(dir.path(), "send mqtt://n --retain --body a");
+    done(dir.path(), "backup copy");
     let _consumer = HoldingConsumer::hold(dir.path(), "q", 1);
     let connections = call(address, GUEST, "GET", "/connections", "").json();
     let mut connections = connections.as_array().unwrap().iter();

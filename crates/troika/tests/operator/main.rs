@@ -43,6 +43,7 @@ mod jms_producer;
 mod jms_topics;
 mod jolokia;
 mod large_bodies;
+mod last_backup;
 mod lent_rights;
 mod limits;
 mod local_client;

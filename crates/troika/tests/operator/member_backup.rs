@@ -100,7 +100,9 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
         until(members, || members.iter().find(|m| m.does(words)).map(drop))
     };
     on_leader(&members, "queue declare orders");
-    let mut confirmed = Vec::new();
+    let last_backup =
+        |member: &BackedUpMember| member.json("status")["last_backup"]["completed_ms"].as_u64();
+    let (mut confirmed, mut completed) = (Vec::new(), None);
     for (number, member) in (1..).zip(&members) {
         on_leader(&members, &format!("send queue://orders --body {number}"));
         confirmed.push(number);
@@ -113,6 +115,11 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
         });
         fs::write(member.dir.join("copy.tar"), archive).unwrap();
         assert_eq!(restored(&member.dir.join("copy.tar")), confirmed);
+        let before = completed;
+        completed = until(&members, || {
+            let times = members.each_ref().map(last_backup);
+            (times[0] > before && times == [times[0]; 3]).then_some(times[0])
+        });
     }
 
     let [a, b, c] = &mut members;
@@ -122,6 +129,7 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
     let warning = warnings(&c.dir, "backup alone --force");
     assert!(warning.contains("may lack confirmed"), "{warning}");
     assert_eq!(restored(&c.dir.join("alone")), confirmed);
+    assert_eq!(last_backup(c), completed, "that one does not count");
 
     // The directory of a stopped member can be restored, too.
     c.server = None;

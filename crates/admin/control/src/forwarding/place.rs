@@ -1,7 +1,7 @@
 //! Which node of a cluster executes a request.
 
 use api::cluster::ClusterCommand;
-use api::request::{ChangeRequest, ControlRequest, ListedObjects};
+use api::request::{BackupRequest, ChangeRequest, ControlRequest, ListedObjects};
 use api::timeline::TimelinePart;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -15,6 +15,7 @@ pub(crate) enum RequestPlace {
 impl RequestPlace {
     pub fn of(request: &ControlRequest) -> RequestPlace {
         match request {
+            ControlRequest::Backup(BackupRequest::Completed) => RequestPlace::Leader,
             ControlRequest::Status
             | ControlRequest::Node
             | ControlRequest::Affiliation(_)

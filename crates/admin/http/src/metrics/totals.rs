@@ -71,6 +71,15 @@ pub(super) fn write_totals(
 pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     write_log(scrape, out)?;
     super::disk::write(scrape, out)?;
+    // A witness has no topology.
+    if !scrape.cluster.as_ref().is_some_and(|it| it.is_witness) {
+        out.gauge(
+            (OWN, "last_backup_timestamp_seconds"),
+            "When the last backup was completed and verified, in seconds since 1970; 0 if none was",
+            control::last_backup::completed(&scrape.topology)
+                .map_or(0.0, |at| (at.0 / 1000) as f64),
+        )?;
+    }
     super::limits::write(scrape, out)?;
     super::spans::write(scrape, out)?;
     let alarms = scrape.overview.alarms;

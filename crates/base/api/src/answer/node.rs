@@ -55,6 +55,18 @@ pub struct ServerStatus {
     /// Absent on a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterStatus>,
+    /// Absent if none is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<LastBackup>,
+}
+
+/// The last backup that was completed and verified. In a cluster, that of any member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct LastBackup {
+    /// In milliseconds since 1970.
+    pub completed_ms: u64,
+    pub age_seconds: u64,
 }
 
 /// Bridges, registrations, timers and expiry wait for `troika hold release`.

@@ -13,8 +13,12 @@ pub mod stored_policy;
 pub mod users;
 pub mod vhosts;
 
-/// The reserved parameters in which the server notes how it was set up. They are neither data nor a change to audit.
-pub(crate) const NOTES: [&str; 7] = [
+/// The reserved parameter with the time of the last backup, in milliseconds since 1970.
+pub const LAST_BACKUP: &str = "\0backups/completed";
+
+/// The reserved parameters in which the server notes its setup and its backups. They are neither data nor a change to audit.
+pub(crate) const NOTES: [&str; 8] = [
+    LAST_BACKUP,
     deletion_at_start::JOBS_MARK,
     deletion_at_start::QUEUES_MARK,
     earlier_data::MARK,
