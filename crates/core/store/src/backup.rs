@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::segment_files;
-use crate::disk::{Disk, write_at};
+use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::ids::{PageFileSlot, SegmentKey};
 use crate::locked_disk::LockedDisk;
@@ -21,9 +21,6 @@ use crate::page_file::PageFile;
 use crate::recovery::CheckedLog;
 use crate::segment::{LogSegment, SegmentTable};
 use crate::store::Store;
-
-/// Bytes per copy step.
-const COPY_BYTES: usize = 1 << 20;
 
 /// The first bytes of a file. Later ones are no part of the backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -210,36 +207,6 @@ fn files(checkpoint: &CheckpointFile, segments: &[&LogSegment]) -> Vec<BackupFil
     };
     let others = root.into_iter().chain([pages, whole("node".to_owned())]);
     segments.chain(others).collect()
-}
-
-/// Copies a file of a backup durably to another disk, where it must not exist. `progress` gets the
-/// number of bytes after each step.
-pub fn copy_backup_file(
-    from: &dyn Disk,
-    to: &dyn Disk,
-    file: &BackupFile,
-    progress: &mut dyn FnMut(u64),
-) -> Result<(), StoreError> {
-    let BackupFile { name, bytes } = file;
-    let source = from.open(name).map_err(StoreError::io(name, "open"))?;
-    let copy = to.create(name).map_err(StoreError::io(name, "create"))?;
-    let length = source.len().map_err(StoreError::io(name, "measure"))?;
-    let length = length.min(*bytes);
-    let mut buffer = vec![0; COPY_BYTES];
-    let mut offset = 0;
-    while offset < length {
-        let part = &mut buffer[..COPY_BYTES.min((length - offset) as usize)];
-        let read = source.read_at(part, offset);
-        let read = read.map_err(StoreError::io(name, "read"))?;
-        if read < part.len() {
-            let ended = std::io::ErrorKind::UnexpectedEof.into();
-            return Err(StoreError::io(name, "read")(ended));
-        }
-        write_at(&*copy, part, offset).map_err(StoreError::io(name, "write"))?;
-        offset += read as u64;
-        progress(read as u64);
-    }
-    copy.sync_data().map_err(StoreError::io(name, "sync"))
 }
 
 /// Ends the log of a complete copy, as a server does when it stops: from then on, damage to its last

@@ -156,7 +156,7 @@ pub use api::{
     AppendDurability, Completion, EntryClass, ForEachKey, KeyExtractor, KeyQuery,
     RecoveredCheckpoint, RecoveredStore, SearchAnswer, SearchHit, ShardCheckpoint, StoreOptions,
 };
-pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
+pub use backup::{BackupFile, is_backup_file, seal_backup, unused_files};
 pub use backup_reader::BackupFileReader;
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};

@@ -1,13 +1,27 @@
 //! Backups that are copied while the log continues.
 
+use std::io::IoSlice;
 use std::sync::Arc;
 
-use store::{Disk, SimDisk, copy_backup_file, seal_backup};
+use store::{BackupFile, BackupFileReader, Disk, SimDisk, StoreError, seal_backup};
 
 use crate::workload::{TestStore, check, segments};
 
 /// Entries that are appended between two copied files: enough for three checkpoints.
 const STEPS_BETWEEN: u64 = 30;
+
+/// Copies a listed file durably, and verifies it on the way.
+pub fn copy_backup_file(from: &SimDisk, to: &SimDisk, file: &BackupFile) -> Result<(), StoreError> {
+    let mut reader = BackupFileReader::verifying(from, file)?;
+    let copy = to.create(&file.name).unwrap();
+    while let Some(chunk) = reader.next_chunk()? {
+        let end = copy.len().unwrap();
+        copy.write_vectored_at(&mut [IoSlice::new(chunk)], end)
+            .unwrap();
+    }
+    copy.sync_data().unwrap();
+    Ok(())
+}
 
 /// Begins a backup after `entries`, and copies it while the log continues. Without `is_held`, the
 /// store does not know that it is being copied. Returns the number of segments that are left at the
@@ -33,7 +47,7 @@ fn back_up(entries: u64, is_held: bool) -> (usize, Result<(), String>) {
         for _ in 0..STEPS_BETWEEN {
             life.compacting_step(&mut wanted_from);
         }
-        copied = copied.and_then(|()| copy_backup_file(&disk, &copy, file, &mut |_| {}));
+        copied = copied.and_then(|()| copy_backup_file(&disk, &copy, file));
     }
     life.store.end_backup();
     // Enough to compact what the backup has held.

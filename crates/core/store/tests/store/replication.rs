@@ -5,9 +5,10 @@ use std::sync::Arc;
 use store::{
     AppendDurability, Completion, CrashLoss, EntryClass, LoadError, LogEntry, LogEntryBuilder,
     LogEntryKind, LogIndex, LogShard, LogTime, RecordId, RecordSlot, SimDisk, Store, Term,
-    WriteNumber, copy_backup_file, member,
+    WriteNumber, member,
 };
 
+use crate::backup::copy_backup_file;
 use crate::workload::{SHARD, options, segments};
 
 pub fn entry(index: u64, term: u64) -> LogEntry {
@@ -308,7 +309,7 @@ fn the_copy_of_a_member_is_truncated_and_continued_offline() {
     (0..3).for_each(|_| checkpoint(&mut store, 130, 2));
     let copy = SimDisk::new();
     for file in files {
-        copy_backup_file(&disk, &copy, &file, &mut |_| {}).unwrap();
+        copy_backup_file(&disk, &copy, &file).unwrap();
     }
     let (mut offline, replayed) = open(&copy);
     assert_eq!(replayed, log(&[(105, 1), (30, 2)])[100..]);
