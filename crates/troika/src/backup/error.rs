@@ -10,6 +10,8 @@ use indicatif::DecimalBytes;
 use store::StoreError;
 use troika::backup_format::{ArchiveError, ManifestError};
 
+use super::restore::REPLACED;
+
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(transparent)]
@@ -25,11 +27,14 @@ pub enum BackupError {
     },
     #[error("{} is not empty", path.display())]
     NotEmpty { path: PathBuf },
-    #[error("{} has data already; --replace moves it to {}", path.display(), path.join(super::restore::REPLACED).display())]
+    #[error("{} has data already; --replace moves it to {}", path.display(), path.join(REPLACED).display())]
     HasData { path: PathBuf },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: String },
-    #[error("{} needs {} of free space, and has {}; {advice}", path.display(), DecimalBytes(*needed_bytes), DecimalBytes(*free_bytes))]
+    #[error(
+        "{} needs {} of free space, and has {}; {advice}",
+        path.display(), DecimalBytes(*needed_bytes), DecimalBytes(*free_bytes)
+    )]
     NoSpace {
         path: PathBuf,
         needed_bytes: u64,
