@@ -125,9 +125,9 @@ mod tests {
             (Tests, "", "--short", 0),
             (Tests, "--jobs 3", "--jobs 3 --short", 0),
             (Tests, "--ci --io-threads on", "--io-threads 2 --ci", 2),
-            (Tests, "--all", "--all", 6),
+            (Tests, "--all", "--all", 8),
             (Everything, "", "--ci", 2),
-            (Everything, "--all", "--all", 6),
+            (Everything, "--all", "--all", 8),
             (Tests, "--filter console", "--all --filter console", 1),
             (Tests, "--long", "--long", parts::ALL.len()),
         ] {
