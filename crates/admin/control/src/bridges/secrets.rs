@@ -52,7 +52,9 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
 /// The URIs of a definition, with masked passwords.
 pub fn shown_uris(parameter: &ComponentParameter) -> Vec<String> {
     let uris = parsed_uris(stored(parameter));
-    uris.iter().map(ToString::to_string).collect()
+    let mut shown = Vec::from_iter(uris.iter().map(ToString::to_string));
+    shown.dedup();
+    shown
 }
 
 /// Replaces each mask by the password that `known` has for the same scheme, user, host and port.
