@@ -64,6 +64,38 @@ persistence:
   # A claim of yours, for a single node.
   existingClaim: ""
 
+# Backups go through rclone to any storage that it knows, without a local copy. The chart never deletes one.
+backup:
+  # In cron's form, such as "0 3 * * *". If it is empty, there are no backups.
+  schedule: ""
+  timeZone: Etc/UTC
+  # A folder in rclone's form, such as store:my-bucket/shop. `restore` reads from it, too.
+  remote: ""
+  # A secret of yours whose keys are rclone's variables, such as RCLONE_CONFIG_STORE_TYPE. No node gets it.
+  existingSecret: ""
+  # The number of the pod whose volume is read. While that pod is down, backups fail.
+  node: 0
+  retries: 2
+  # A job fails after this time, so that one that hangs does not block the next ones.
+  deadlineSeconds: 21600
+  # It needs a shell, a static rclone, and /etc/ssl/certs/ca-certificates.crt.
+  rcloneImage: docker.io/rclone/rclone:1.73.3
+  # The following values are for the pods of backup and restore. The default account is that of the nodes.
+  serviceAccountName: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+
+restore:
+  # The name of a backup in backup.remote. While it is set, no node runs, and a job restores it into the empty volume of
+  # the first node. Clear it when that job has succeeded.
+  from: ""
+  # Bridges, registrations, timers and expiry wait for `troika hold release`.
+  hold: true
+
 # The memory alarm blocks publishers at 60 % of the limit.
 resources:
   requests: {cpu: 250m, memory: 256Mi}

@@ -32,6 +32,7 @@ const KUBERNETES: &[TrialNeed] = &[
     ("PATH", || conda_programs("kubernetes-server", "1.34.3")),
     ("PATH", || conda_programs("kubernetes-client", "1.34.3")),
     HELM,
+    ("PATH", || conda_programs("rclone", "1.73.3")),
     CLIENTS,
     YAML,
 ];
@@ -53,6 +54,7 @@ pub static ALL: &[TestPart] = &[
     TestPart::trial("containers first_steps", Tier::Ci, &[CLIENTS]),
     TestPart::trial("containers from_source", Tier::Long, &[COMPOSE, CLIENTS]),
     TestPart::trial("containers helm_chart", Tier::Ci, &[HELM, YAML]),
+    TestPart::trial("containers kubernetes_backup", Tier::All, KUBERNETES),
     TestPart::trial("containers kubernetes_chart", Tier::All, KUBERNETES),
     TestPart::trial("containers kubernetes_manifests", Tier::All, KUBERNETES),
     TestPart::trial("containers kubernetes_others", Tier::All, KUBERNETES),

@@ -66,6 +66,15 @@ labels:
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "troika.fullname" .) "") }}
 {{- end }}
 
+{{/* Takes the values under `persistence`. */}}
+{{- define "troika.claimSpec" -}}
+accessModes: [{{ join ", " .accessModes }}]
+{{- with .storageClass }}
+storageClassName: {{ eq . "-" | ternary "" . | quote }}
+{{- end }}
+resources: {requests: {storage: {{ .size }}}}
+{{- end }}
+
 {{/* The names in the certificate, as a list in JSON. */}}
 {{- define "troika.tlsNames" -}}
 {{- $names := concat .Values.tls.extraNames (list "localhost") }}

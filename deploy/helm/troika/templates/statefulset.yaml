@@ -1,4 +1,5 @@
 {{- include "troika.validate" . }}
+{{- include "troika.validateBackups" . }}
 {{- $name := include "troika.fullname" . }}
 {{- $isCluster := include "troika.isCluster" . }}
 {{- $nodes := include "troika.nodesService" . }}
@@ -22,7 +23,7 @@ spec:
   {{- else }}
   # Without the settings of a cluster, two servers would be two brokers with queues of their own.
   {{- end }}
-  replicas: {{ int .Values.replicaCount }}
+  replicas: {{ .Values.restore.from | empty | ternary (int .Values.replicaCount) 0 }}
   {{- if $nodes }}
   # One node of a cluster never becomes ready alone.
   podManagementPolicy: Parallel
@@ -192,10 +193,6 @@ spec:
           {{- toYaml . | nindent 10 }}
         {{- end }}
       spec:
-        accessModes: [{{ join ", " .accessModes }}]
-        {{- with .storageClass }}
-        storageClassName: {{ eq . "-" | ternary "" . | quote }}
-        {{- end }}
-        resources: {requests: {storage: {{ .size }}}}
+        {{- include "troika.claimSpec" . | nindent 8 }}
   {{- end }}
   {{- end }}

@@ -32,7 +32,7 @@ NAMESPACE = "shop"
 REPOSITORY = "registry.example.com/troika"
 PORT, TOKEN = 6443, "trial"
 CONTROLLERS = ("statefulset,deployment,replicaset,endpointslice,disruption,serviceaccount,garbagecollector,"
-               "pvc-protection")
+               "pvc-protection,job,cronjob")
 KUBECTL = """#!/bin/sh
 [ "$1 $3" != "exec --" ] || { pod=$2; shift 3; exec podman exec "$pod" "$@"; }
 exec REAL "$@"
@@ -115,7 +115,7 @@ class Cluster:
     def clear(self):
         # RabbitMQ's operator does this, too. Without the label, the last of its pods waits a week for a quorum.
         sh("kubectl label pods --all skipPreStopChecks=true")
-        sh("kubectl delete statefulsets,deployments,services,pdb,secrets,pvc --all --wait=false")
+        sh("kubectl delete statefulsets,deployments,services,pdb,cronjobs,jobs,secrets,pvc --all --wait=false")
         self.until(lambda: not self.pods() and not sh("kubectl get pvc --output=name"))
 
 

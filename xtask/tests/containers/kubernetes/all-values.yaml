@@ -13,6 +13,14 @@ files: {definitions.json: '{"queues": [{"vhost": "/", "name": "orders", "durable
 extraPorts: {group-b: 10931}
 tls: {enabled: true, clientCertificates: optional, extraNames: [mq.example.com]}
 persistence: {storageClass: fast, annotations: {a: b}}
+backup:
+  schedule: "@daily"
+  remote: /backups/
+  node: 4
+  serviceAccountName: own
+  podAnnotations: {a: b}
+  extraVolumes: [{name: backups, persistentVolumeClaim: {claimName: backups}}]
+  extraVolumeMounts: [{name: backups, mountPath: /backups}]
 service:
   type: LoadBalancer
   annotations: {a: b}

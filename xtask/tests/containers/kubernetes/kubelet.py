@@ -2,6 +2,7 @@
 
 It applies init containers, commands, variables, volumes, the security context, probes, the hook before a stop and the
 grace period. A container that ends by itself, or fails its liveness probe or its hook, is a problem of the trial.
+Only the pod of a job may end. Its exit code becomes its phase, and `Kubelet.job_logs` keeps its output.
 
 Caveats: a pod has one container, with the pod's name. Resources are not limited. To save time, the probes for startup
 and readiness have no initial delay, and are repeated every second until they pass.
@@ -33,7 +34,7 @@ class Kubelet:
     def __init__(self, cluster, namespace, network):
         self.cluster, self.network, self.base = cluster, network, f"/api/v1/namespaces/{namespace}"
         self.folder = Path("kubelet").resolve()
-        self.problems, self.workers = [], {}
+        self.problems, self.workers, self.job_logs = [], {}, {}
         # containerd gives an image's volume a folder for the container's life. CRI-O gives it none.
         self.has_image_volumes = True
         self.secrets = cluster.watch(f"{self.base}/secrets")
@@ -92,10 +93,23 @@ class PodWorker(threading.Thread):
         for container in self.pod["spec"].get("initContainers", []):
             sh(["podman", "run", "--rm", *self.options(container)])
         sh(["podman", "run", "--detach", f"--name={self.name}", *self.options(self.main)])
-        self.probe_until_deleted()
-        self.stop()
+        if self.pod["spec"]["restartPolicy"] == "Never":
+            self.run_to_end()
+        else:
+            self.probe_until_deleted()
+            self.stop()
         self.kubelet.network.remove_pod(self.namespace)
-        self.kubelet.call(f"pods/{self.name}", "DELETE", {"gracePeriodSeconds": 0})
+        # The API server removes a pod that has ended without waiting for its kubelet.
+        if self.pod["spec"]["restartPolicy"] != "Never":
+            self.kubelet.call(f"pods/{self.name}", "DELETE", {"gracePeriodSeconds": 0})
+
+    def run_to_end(self):
+        code = api(f"/containers/{self.name}/wait", "POST")["StatusCode"]
+        self.kubelet.job_logs[self.pod["metadata"]["labels"]["job-name"]] = self.container.log()
+        api(f"/containers/{self.name}", "DELETE")
+        status = {"phase": "Failed" if code else "Succeeded"}
+        self.kubelet.call(f"pods/{self.name}/status", "PATCH", {"status": status})
+        self.is_deleted.wait()
 
     def report(self, is_ready):
         now = datetime.now(UTC).strftime("%FT%TZ")
@@ -118,6 +132,8 @@ class PodWorker(threading.Thread):
             if self.pod["spec"]["enableServiceLinks"] and address != "None":
                 prefix = name.upper().replace("-", "_")
                 found |= {f"{prefix}_SERVICE_HOST": address, f"{prefix}_PORT": f"tcp://{address}:{port}"}
+        for source in container.get("envFrom", []):
+            found |= {name: data.decode() for name, data in self.kubelet.secret(source["secretRef"]["name"]).items()}
         for variable in container.get("env", []):
             source = variable.get("valueFrom", {})
             if key := source.get("secretKeyRef"):

@@ -29,6 +29,8 @@ class Volumes:
     def create(self, volume):
         if claim := volume.get("persistentVolumeClaim"):
             found = self.kubelet.call(f"persistentvolumeclaims/{claim['claimName']}")
+            bound = {"status": {"phase": "Bound"}}
+            self.kubelet.call(f"persistentvolumeclaims/{claim['claimName']}/status", "PATCH", bound)
             path = self.kubelet.folder / "claims" / found["metadata"]["uid"]
         else:
             kind = "empty-dir" if "emptyDir" in volume else "projected"

@@ -23,6 +23,11 @@ REFUSED = {
     "replicaCount=3,extraPorts.own=25672": "cluster and own are both 25672",
     "replicaCount=3,terminationGracePeriodSeconds=10": "must exceed 65",
     "replicaCount=3,podDisruptionBudget.maxUnavailable=2": "maxUnavailable above 1",
+    "backup.schedule=@daily": "need backup.remote",
+    "backup.schedule=@daily,backup.remote=a:b,backup.node=1": "below replicaCount",
+    "backup.schedule=@daily,backup.remote=a:b,persistence.accessModes={ReadWriteOncePod}": "cannot mount",
+    "restore.from=a.tar,backup.remote=a:b,persistence.enabled=false": "need persistence.enabled",
+    "restore.from=a.tar.partial,backup.remote=a:b": "restore/from",
     "fullnameOverride=A_b": "cannot name a service",
 }
 
@@ -58,6 +63,19 @@ def check_ports(objects):
     assert allowed == set(listed.values()) - {25672} and all(rule["from"] for rule in rules), rules
 
 
+def check_jobs(objects):
+    """No job is taken for a node, no backup can change the data, and nothing else runs beside a restore."""
+    pod = objects["CronJob", "mq-troika-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    selector = objects["Service", "mq-troika"]["spec"]["selector"]
+    assert not selector.items() <= pod["metadata"]["labels"].items()
+    assert pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == "data-mq-troika-4"
+    assert pod["spec"]["containers"][0]["volumeMounts"][0]["readOnly"]
+    restoring = render("--values", VALUES, "--set", "restore.from=a.tar")
+    nodes = restoring["StatefulSet", "mq-troika"]["spec"]
+    assert nodes["replicas"] == 0 and ("CronJob", "mq-troika-backup") not in restoring
+    assert restoring["PersistentVolumeClaim", "data-mq-troika-0"]["spec"] == nodes["volumeClaimTemplates"][0]["spec"]
+
+
 def run():
     check_manifests()
     sh(["helm", "lint", "--strict", CHART])
@@ -70,4 +88,5 @@ def run():
     services = [it["metadata"]["name"] for (kind, _), it in objects.items() if kind == "Service"
                 for port in it["spec"]["ports"] if port["name"] == endpoint["port"]]
     assert services == ["mq-troika-nodes"], "Prometheus must find each pod once"
+    check_jobs(objects)
     check_ports(objects)
