@@ -16,6 +16,7 @@ mod earlier;
 mod error;
 mod held;
 mod listed_disk;
+mod part;
 mod progress;
 mod restore;
 mod source;
@@ -63,7 +64,7 @@ pub struct BackupOptions {
     since: Option<PathBuf>,
 }
 
-/// Restore a backup while the server is stopped
+/// Restore a backup while the server is stopped, or one queue, topic or virtual host while it runs
 ///
 /// The backup is verified first, and is left unchanged. After an interruption, repeat the command.
 #[derive(Args)]
@@ -83,6 +84,8 @@ pub struct RestoreOptions {
     /// Start no bridge, registration or timer, and let nothing expire, until `troika hold release`
     #[arg(long)]
     hold: bool,
+    #[command(flatten)]
+    part: part::PartOptions,
 }
 
 pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
@@ -148,6 +151,10 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
 }
 
 pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
+    if options.part.is_chosen() {
+        let server = ServerOptions::local(options.data_dir, options.config);
+        return part::restore(&options.backup, &server, &options.part);
+    }
     let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
     let config = hold::next_config(options.config.as_deref());
     let destination = Destination {

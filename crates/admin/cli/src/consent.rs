@@ -56,7 +56,7 @@ impl ConsentOption {
 }
 
 /// A job in the background would be stopped by its question.
-fn has_person() -> bool {
+pub fn has_person() -> bool {
     let is_in_background = tcgetpgrp(stdin()).is_ok_and(|foreground| foreground != getpgrp());
     stdin().is_terminal() && stderr().is_terminal() && !is_in_background
 }

@@ -101,6 +101,7 @@ pub struct ControlState {
     pub group_progress: Arc<GroupProgress>,
     pub tables: Arc<ServiceTables>,
     pub receivers: Arc<Receivers>,
+    pub restored_upload: Arc<crate::restore::RecordUpload>,
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
@@ -189,6 +190,7 @@ impl ControlState {
             group_progress: Arc::default(),
             tables: Arc::default(),
             receivers: Arc::default(),
+            restored_upload: Arc::default(),
             default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
             remote_logins: Arc::clone(&context.remote_logins),
@@ -280,9 +282,20 @@ impl ControlState {
         request: &ControlRequest,
         emit: EmitRow<'_>,
     ) -> Result<Value, ControlError> {
-        if RequestPlace::of(request) == RequestPlace::Node {
-            return self.execute(request, emit);
+        match request {
+            _ if RequestPlace::of(request) == RequestPlace::Node => self.execute(request, emit),
+            ControlRequest::Restore(_) => {
+                crate::restore::admit(&self.handle, || self.answer_at_leader(request, emit))
+            }
+            _ => self.answer_at_leader(request, emit),
         }
+    }
+
+    fn answer_at_leader(
+        &self,
+        request: &ControlRequest,
+        emit: EmitRow<'_>,
+    ) -> Result<Value, ControlError> {
         if matches!(request, ControlRequest::Backup(_)) {
             crate::last_backup::check_version(&self.handle)?;
         }
@@ -419,6 +432,7 @@ impl ControlState {
             }
             ControlRequest::Stream(query) => crate::streams::answer(&self.handle, query, emit),
             ControlRequest::History(query) => history::answer(&self.handle, query, emit),
+            ControlRequest::Restore(request) => crate::restore::answer(self, request),
             ControlRequest::Mqtt(query) => crate::mqtt::answer(&self.handle, query),
             ControlRequest::Backup(request) => backups::answer(&self.handle, *request, emit),
             ControlRequest::PreviewDefinitions { vhost, definitions } => {

@@ -47,6 +47,7 @@ mod repeated_key;
 pub mod replay;
 pub mod report;
 pub mod request;
+pub mod restore;
 pub mod schema;
 pub mod socket;
 pub mod streams;

@@ -148,6 +148,7 @@ pub enum ControlRequest {
     /// About the settled messages of a queue.
     History(HistoryQuery),
     Backup(BackupRequest),
+    Restore(crate::restore::RestoreRequest),
     Cluster(ClusterCommand),
     Affiliation(AffiliationCommand),
     /// Returns the same rows without changing anything, and others for what would be changed.

@@ -21,6 +21,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod backup;
+pub mod backup_reader;
 mod checkpoint_state;
 mod checkpoints;
 mod cleaning;

@@ -61,6 +61,7 @@ mod mqadmin;
 mod mqtt_objects;
 mod name_servers;
 mod panic_alarm;
+mod partial_restore;
 mod password;
 mod planned_stops;
 mod portable;

@@ -12,7 +12,7 @@ use crate::waiting::Polling;
 
 pub struct BackedUpMember {
     pub dir: PathBuf,
-    name: String,
+    pub name: String,
     pub server: Option<OperatorServer>,
 }
 

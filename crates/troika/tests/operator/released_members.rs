@@ -89,7 +89,7 @@ fn check_branches(dir: &Path, p: &str) {
     holds(dir, &format!("{p}.work"), &["w2"]);
 }
 
-fn check_jobs_and_subscription(dir: &Path, p: &str) {
+pub fn check_jobs_and_subscription(dir: &Path, p: &str) {
     for (to, body) in [
         ("topic://{p}.news", "once"),
         ("queue://{p}.work", "repeated"),

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::control::fields;
 use crate::released_members::{ask, holds, row, rows, until};
 
-fn check_mqtt(dir: &Path, p: &str) {
+pub fn check_mqtt(dir: &Path, p: &str) {
     let session = ask(dir, &format!("mqtt session show {p}-absent"));
     assert_eq!(
         fields(&session["subscriptions"][0], "filter qos no_local"),
@@ -24,7 +24,7 @@ fn check_mqtt(dir: &Path, p: &str) {
 }
 
 /// Three messages came in one frame, and three in a compressed batch.
-fn check_streams(dir: &Path, p: &str) {
+pub fn check_streams(dir: &Path, p: &str) {
     let stream = format!("{p}.packed");
     holds(dir, &stream, &["s0", "s1", "s2", "s3", "s4", "s5"]);
     let shown = ask(dir, &format!("stream show {stream}"));

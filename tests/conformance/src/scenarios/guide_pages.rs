@@ -26,6 +26,7 @@ pub const GUIDES: &[&str] = &[
     "docs/operate/tenants.md",
     "docs/operate/backup.md",
     "docs/operate/hold.md",
+    "docs/operate/restore-queue.md",
     "docs/operate/troubleshoot.md",
     "docs/protocols/amqp.md",
     "docs/protocols/amqp10.md",

@@ -33,6 +33,7 @@ impl RequestPlace {
             ControlRequest::Change(change) => RequestPlace::of_change(change),
             ControlRequest::Show { .. }
             | ControlRequest::Memory
+            | ControlRequest::Restore(_)
             | ControlRequest::CheckPassword { .. }
             | ControlRequest::CheckLogin(_)
             | ControlRequest::Rights { .. }

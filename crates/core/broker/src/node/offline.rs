@@ -6,12 +6,23 @@ use super::Node;
 use crate::bytes::Undecodable;
 use crate::command_batch::MessageHead;
 use crate::event::PageSlot;
-use crate::id::{Index, Millis, ShardId};
+use crate::id::{Index, Millis, Position, QueueId, ShardId};
 use crate::shard_state::{
-    Fact, PageOwner, PageRebuild, RebuildReport, StoredContents, entries_from,
+    Fact, PageOwner, PageRebuild, RebuildReport, ShardState, StoredContents, entries_from,
 };
 
 impl Node {
+    /// The applied state of the log shard.
+    pub fn log_state(&self) -> &ShardState {
+        &self.shards[ShardId::LOG].state
+    }
+
+    /// What consumers have attached to a message of a durable queue.
+    pub fn annotations_of(&self, queue: QueueId, position: Position) -> Option<&[u8]> {
+        let annotations = self.log_state().annotations().of(queue, position);
+        annotations.map(|bytes| &**bytes)
+    }
+
     /// The content of the log shard. Visits every queue and partition.
     pub fn stored_contents(&self) -> StoredContents {
         self.shards[ShardId::LOG].state.stored_contents()

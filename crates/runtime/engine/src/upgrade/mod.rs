@@ -163,6 +163,11 @@ pub(crate) fn preview(
     Ok((node, replayed))
 }
 
+/// A record of f290469 in the present format.
+pub(crate) fn record(old: &[u8]) -> Result<Vec<u8>, Undecodable> {
+    Ok(message::encode(&message::decode(old)?)?.0)
+}
+
 /// The translation from the format of f290469.
 struct FormatUpgrade<'a> {
     ids: AddressIds,

@@ -1,0 +1,286 @@
+//! Creates the objects of a backup that the server lacks. An object that exists stays as it is.
+//!
+//! No definition gives a user a right. A permission is restored only if it restricts a user who could otherwise do
+//! everything in the virtual host.
+
+use std::sync::Arc;
+
+use api::restore::{DEFINITIONS_MAX, DefinitionOutcome, RestoredDefinition, RestoredDefinitions};
+use broker::id::{Durability, NamespaceId};
+use broker::topology::{
+    AddressSpec, BindingSpec, BindingTarget, BindingTargetName, ComponentChange, NamespaceSpec,
+    PartitionsSpec, QueueSpec, Router, Topology, TopologyAnswer, TopologyChange, TopologyFact,
+    TopologyScope,
+};
+use declarations::rocketmq::topic::WRITE;
+use server::mailbox::session::WORDS;
+use server::mailbox::{ControlHandle, TakeTopology};
+use server::setup::apply_changes::ApplyChanges;
+
+use super::{decode, invalid, progress};
+use crate::error::ControlError;
+use crate::lists;
+
+/// The parameters of earlier restores that one request deletes.
+const LEFTOVERS_MAX: usize = 256;
+
+enum DefinitionPlan {
+    Change(Vec<TopologyChange>),
+    Exists,
+    Withheld,
+}
+
+pub(super) fn preview(
+    handle: &ControlHandle,
+    wanted: &RestoredDefinitions,
+) -> Result<Vec<DefinitionOutcome>, ControlError> {
+    let plans = plan_all(&handle.ask(TakeTopology)?, wanted)?;
+    Ok(plans.iter().map(DefinitionPlan::outcome).collect())
+}
+
+/// A missing virtual host must be the only definition of its request.
+pub(super) fn define(
+    mut handle: &ControlHandle,
+    wanted: &RestoredDefinitions,
+) -> Result<Vec<DefinitionOutcome>, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let plans = plan_all(&topology, wanted)?;
+    let mut outcomes = Vec::from_iter(plans.iter().map(DefinitionPlan::outcome));
+    let (mut places, mut changes) = (Vec::new(), Vec::new());
+    for (place, plan) in plans.into_iter().enumerate() {
+        if let DefinitionPlan::Change(planned) = plan {
+            places.extend(planned.iter().map(|_| place));
+            changes.extend(planned);
+        }
+    }
+    let namespace = match changes.as_slice() {
+        [TopologyChange::SetNamespace(_)] => NamespaceId::DEFAULT,
+        _ => {
+            let scope = lists::scope(&topology, &wanted.vhost)?;
+            changes.extend(progress::leftovers(scope).take(LEFTOVERS_MAX));
+            scope.namespace()
+        }
+    };
+    let changes = changes.into_iter().map(|change| (namespace, change));
+    for (place, result) in places.into_iter().zip(handle.apply(changes.collect())?) {
+        if let Err(refusal) = result {
+            outcomes[place] = DefinitionOutcome::Refused(refusal.text(&WORDS));
+        }
+    }
+    Ok(outcomes)
+}
+
+impl DefinitionPlan {
+    fn unless(exists: bool, change: TopologyChange) -> DefinitionPlan {
+        if exists {
+            return DefinitionPlan::Exists;
+        }
+        DefinitionPlan::Change(vec![change])
+    }
+
+    fn outcome(&self) -> DefinitionOutcome {
+        match self {
+            DefinitionPlan::Change(_) => DefinitionOutcome::Created,
+            DefinitionPlan::Exists => DefinitionOutcome::Exists,
+            DefinitionPlan::Withheld => DefinitionOutcome::Withheld,
+        }
+    }
+}
+
+fn plan_all(
+    topology: &Topology,
+    wanted: &RestoredDefinitions,
+) -> Result<Vec<DefinitionPlan>, ControlError> {
+    if wanted.definitions.len() > DEFINITIONS_MAX {
+        return Err(invalid("too many definitions"));
+    }
+    let fact = |base64: &str| TopologyFact::decode(&decode(base64)?).map_err(invalid);
+    // The preview for a missing virtual host sees what a new one has.
+    let mut topology = topology.clone();
+    let is_new = topology.namespace(&wanted.vhost).is_none();
+    if is_new {
+        let spec = NamespaceSpec::new(&*wanted.vhost);
+        let creation = TopologyChange::SetNamespace(spec);
+        let plan = topology.scope(NamespaceId::DEFAULT).plan(&creation)?;
+        plan.facts.iter().for_each(|fact| topology.apply(fact));
+    }
+    let scope = lists::scope(&topology, &wanted.vhost)?;
+    let plan = |definition: &RestoredDefinition| match definition {
+        RestoredDefinition::Object { fact: object } => match fact(object)? {
+            TopologyFact::NamespaceSet { spec, .. } if *spec.name == wanted.vhost => {
+                let change = TopologyChange::SetNamespace(spec);
+                Ok(DefinitionPlan::unless(!is_new, change))
+            }
+            object => plan_object(scope, object),
+        },
+        RestoredDefinition::Binding {
+            fact: binding,
+            source,
+            target,
+        } => match fact(binding)? {
+            TopologyFact::Bound { binding, .. } => Ok(plan_binding(scope, binding, source, target)),
+            _ => Err(invalid("a binding is expected")),
+        },
+        RestoredDefinition::OpenTopic { fact: topic } => match fact(topic)? {
+            TopologyFact::AddressSet { spec, .. } if spec.router == Router::Partitioned => {
+                Ok(plan_opening(scope, declared_address(spec)?))
+            }
+            _ => Err(invalid("a topic is expected")),
+        },
+    };
+    wanted.definitions.iter().map(plan).collect()
+}
+
+fn plan_object(
+    scope: TopologyScope<'_>,
+    fact: TopologyFact,
+) -> Result<DefinitionPlan, ControlError> {
+    let topology = scope.topology();
+    let (exists, change) = match fact {
+        TopologyFact::QueueSet { spec, .. } => (
+            scope.queue(&spec.name).is_some(),
+            TopologyChange::DeclareQueue(declared_queue(spec)),
+        ),
+        TopologyFact::AddressSet { spec, .. } => {
+            let (exists, spec) = (scope.address(&spec.name).is_some(), declared_address(spec)?);
+            if !exists && spec.router == Router::Partitioned {
+                return Ok(plan_closed_topic(spec));
+            }
+            (exists, TopologyChange::DeclareAddress(spec))
+        }
+        TopologyFact::GroupSet { mut spec, .. } => {
+            (spec.payer, spec.retirement) = (None, 0);
+            (
+                scope.group(&spec.name).is_some(),
+                TopologyChange::SetGroup(spec),
+            )
+        }
+        TopologyFact::PolicySet(spec) => (
+            scope.policy(spec.layer, &spec.name).is_some(),
+            TopologyChange::SetPolicy(spec),
+        ),
+        TopologyFact::ComponentParameterSet { mut parameter, .. } if !parameter.is_reserved() => {
+            parameter.intake = None;
+            let known = scope.component_parameter(&parameter.component, &parameter.name);
+            let change = TopologyChange::Component(ComponentChange::Set(parameter));
+            (known.is_some(), change)
+        }
+        TopologyFact::PermissionSet(spec) => {
+            let exists = scope.permissions().any(|it| it.spec.user == spec.user);
+            let user = topology.user(&spec.user);
+            if !exists && user.is_none_or(|user| user.needs_permissions) {
+                return Ok(DefinitionPlan::Withheld);
+            }
+            let change = if spec.revoked {
+                TopologyChange::DeletePermission { user: spec.user }
+            } else {
+                TopologyChange::SetPermission(spec)
+            };
+            (exists, change)
+        }
+        // Without one, a user may use every key.
+        TopologyFact::TopicPermissionSet(spec) if topology.user(&spec.user).is_some() => (
+            scope.topic_permission(&spec.user, &spec.address).is_some(),
+            TopologyChange::SetTopicPermission(spec),
+        ),
+        TopologyFact::TopicPermissionSet(_) => return Ok(DefinitionPlan::Withheld),
+        _ => return Err(invalid("this kind of object cannot be restored")),
+    };
+    Ok(DefinitionPlan::unless(exists, change))
+}
+
+fn plan_binding(
+    scope: TopologyScope<'_>,
+    binding: BindingSpec,
+    source: &str,
+    target: &str,
+) -> DefinitionPlan {
+    let change = TopologyChange::Bind {
+        source: source.into(),
+        target: match binding.target {
+            BindingTarget::Queue(_) => BindingTargetName::Queue(target.into()),
+            BindingTarget::Address(_) => BindingTargetName::Address(target.into()),
+        },
+        key: binding.key,
+        filter: binding.filter,
+        arguments: binding.arguments,
+    };
+    let answer = scope.plan(&change).map(|plan| plan.answer);
+    let exists = matches!(answer, Ok(TopologyAnswer::Bound { created: false, .. }));
+    DefinitionPlan::unless(exists, change)
+}
+
+/// The message of a producer would take an offset that belongs to the backup.
+fn plan_closed_topic(mut spec: AddressSpec) -> DefinitionPlan {
+    let close = |partitions: &PartitionsSpec| PartitionsSpec {
+        permissions: partitions.permissions & !WRITE,
+        ..partitions.clone()
+    };
+    let groups = spec.partitions_by_group().iter();
+    spec.set_group_partitions(groups.map(|it| it.as_ref().map(close)).collect());
+    DefinitionPlan::Change(vec![
+        progress::set(&progress::of_closed_topic(&spec.name), None),
+        TopologyChange::SetPartitions(spec),
+    ])
+}
+
+fn plan_opening(scope: TopologyScope<'_>, spec: AddressSpec) -> DefinitionPlan {
+    let mark = progress::of_closed_topic(&spec.name);
+    if scope
+        .component_parameter(progress::COMPONENT, &mark)
+        .is_none()
+    {
+        return DefinitionPlan::Exists;
+    }
+    DefinitionPlan::Change(vec![
+        TopologyChange::SetPartitions(spec),
+        progress::delete(&mark),
+    ])
+}
+
+fn declared_durability(is_durable: bool) -> Durability {
+    if is_durable {
+        Durability::Durable
+    } else {
+        Durability::Volatile
+    }
+}
+
+/// Without what the broker of the backup has added to the declaration.
+fn declared_queue(stored: QueueSpec) -> QueueSpec {
+    let durability = declared_durability(stored.is_declared_durable());
+    QueueSpec {
+        queue_type: stored.queue_type,
+        auto_delete: stored.auto_delete,
+        implicit: stored.implicit,
+        declared_by: stored.declared_by,
+        options: stored.options,
+        arguments: stored.arguments,
+        ..QueueSpec::new(stored.name, durability)
+    }
+}
+
+fn declared_address(stored: AddressSpec) -> Result<AddressSpec, ControlError> {
+    let router = stored.router;
+    if (router == Router::Partitioned) != stored.partitions.is_some()
+        || (router == Router::RecentHistory) != stored.history.is_some()
+        || (router == Router::Deduplicating && stored.deduplication.is_none())
+    {
+        return Err(invalid("the options of an exchange do not fit its type"));
+    }
+    let durability = declared_durability(stored.is_declared_durable());
+    let plain = AddressSpec::new(Arc::clone(&stored.name), router, durability);
+    Ok(AddressSpec {
+        auto_delete: stored.auto_delete,
+        internal: stored.internal,
+        alternate: stored.alternate,
+        partitions: stored.partitions,
+        group_partitions: stored.group_partitions,
+        hash_property: stored.hash_property,
+        delay_property: stored.delay_property,
+        history: stored.history,
+        deduplication: stored.deduplication,
+        arguments: stored.arguments,
+        ..plain
+    })
+}

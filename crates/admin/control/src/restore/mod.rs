@@ -1,0 +1,116 @@
+//! Takes a queue, a topic or a virtual host of a backup into the running broker: the server's side of [`api::restore`].
+//!
+//! - [`definitions`] creates the objects that are missing, and changes no other.
+//! - [`batch`] stores messages in a transaction, together with the [`progress`] of their source. So a request that is
+//!   repeated after a crash or an election stores nothing twice.
+//! - [`transfer`] begins and finishes the messages of one source, and sets the offsets of consumers.
+//!
+//! The server keeps nothing in memory between requests, except for the [`upload`] of one large record. One request
+//! runs at a time, so that two commands cannot both store a message.
+//!
+//! Caveat: a restore obeys the limits of a queue, so it has no lasting intake as a migration has. It uses one only
+//! while it stores a batch in a queue that would drop the messages as duplicates.
+
+mod batch;
+mod definitions;
+mod progress;
+mod transfer;
+mod upload;
+
+use api::json::to_json;
+use api::restore::{RestoreAnswer, RestoreRequest};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::node::MACHINE_VERSION_SIXTH;
+use broker::refusal::Refusal;
+use serde::Serialize;
+use serde_json::Value;
+use server::mailbox::{ControlHandle, LoopQuery, LoopView};
+
+use crate::error::ControlError;
+use crate::service::ControlState;
+use transfer::Transfer;
+pub use upload::RecordUpload;
+
+/// Runs on the node that is asked, before `answer` may pass the request to a leader that does not know it.
+pub(crate) fn admit(
+    handle: &ControlHandle,
+    answer: impl FnOnce() -> Result<Value, ControlError>,
+) -> Result<Value, ControlError> {
+    // The records are not checked as those of clients are, and name any user.
+    if handle.author().is_some() {
+        let text = "a backup can be restored only on the machine of a server";
+        return Err(ControlError::Forbidden(text.to_owned()));
+    }
+    let version = handle.ask(TakeMachineVersion).map_err(ControlError::from);
+    let result = version.and_then(|version| match version {
+        Some(version) if version < MACHINE_VERSION_SIXTH => Err(Refusal::UpgradeNeeded {
+            feature: "a restore into a running cluster",
+            version: MACHINE_VERSION_SIXTH,
+        }
+        .into()),
+        Some(_) | None => answer(),
+    });
+    match result {
+        Err(ControlError::Unavailable(why)) => Ok(to_json(&RestoreAnswer::<()>::Wait(why))),
+        result => result,
+    }
+}
+
+pub(crate) fn answer(
+    state: &ControlState,
+    request: &RestoreRequest,
+) -> Result<Value, ControlError> {
+    let handle = &state.handle;
+    let _alone = handle.lock_rewriting();
+    match request {
+        RestoreRequest::Preview(wanted) => done(definitions::preview(handle, wanted)?),
+        RestoreRequest::Define(wanted) => done(definitions::define(handle, wanted)?),
+        RestoreRequest::Begin { transfer, again } => {
+            let transfer = Transfer::open(handle, transfer)?;
+            if *again {
+                transfer.forget()?;
+            }
+            done(transfer.begin()?)
+        }
+        RestoreRequest::Upload { id, offset, bytes } => {
+            done(state.restored_upload.add(*id, *offset, &decode(bytes)?)?)
+        }
+        RestoreRequest::Store {
+            transfer,
+            from,
+            messages,
+        } => {
+            let messages = batch::decode_all(messages, *from, &state.restored_upload)?;
+            let transfer = Transfer::open(handle, transfer)?;
+            done(batch::store(transfer, *from, messages)?)
+        }
+        RestoreRequest::Finish { transfer, offsets } => {
+            done(Transfer::open(handle, transfer)?.finish(offsets)?)
+        }
+    }
+}
+
+fn done(result: impl Serialize) -> Result<Value, ControlError> {
+    Ok(to_json(&RestoreAnswer::Done(result)))
+}
+
+fn decode(base64: &str) -> Result<Vec<u8>, ControlError> {
+    BASE64_STANDARD.decode(base64).map_err(invalid)
+}
+
+fn invalid(fault: impl std::fmt::Display) -> ControlError {
+    ControlError::Invalid(format!("a request of the restore is malformed: {fault}"))
+}
+
+/// `None` on a single node.
+struct TakeMachineVersion;
+
+impl LoopQuery for TakeMachineVersion {
+    type Answer = Option<u32>;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Option<u32> {
+        let replica = view.event_loop.engine.replica();
+        replica.map(|replica| replica.machine_version())
+    }
+}

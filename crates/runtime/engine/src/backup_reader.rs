@@ -1,0 +1,179 @@
+//! Reads the messages of a backup, or of a stopped server's data directory, in any released format.
+//!
+//! It changes nothing. Beyond the state of a checkpoint, it keeps one index page and the records that were asked for.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use broker::event::PageSlot;
+use broker::id::{MessageRef, Millis, Position, QueueId, ShardId};
+use broker::index_entry::IndexEntry;
+use broker::node::Node;
+use broker::properties::Value;
+use broker::record::Record;
+use broker::shard_state::{EntryLookup, IndexPages, QueueState, RecallMark, entries_from};
+use broker::streams::PackedMessages;
+use store::{LoadedRecord, RecordId};
+
+use crate::offline::OfflineDataDir;
+use crate::{EngineError, EngineSettings, restore, to_store, upgrade};
+
+/// No server can start in the directory while it exists.
+pub struct BackupReader {
+    directory: OfflineDataDir,
+    node: Node,
+    needs_upgrade: bool,
+}
+
+/// The index of a queue, a partition or a bucket of delayed messages.
+#[derive(Clone, Copy)]
+pub enum MessageIndex<'r> {
+    Queue(&'r QueueState),
+    Pages(&'r IndexPages),
+}
+
+/// The live positions of an index in order, each with its entry, or with why its page cannot be read.
+pub struct IndexWalk<'r> {
+    reader: &'r BackupReader,
+    index: MessageIndex<'r>,
+    next: Position,
+    page: Option<(PageSlot, Result<Box<[IndexEntry]>, String>)>,
+}
+
+/// Records that were read together.
+pub struct BackupRecords(BTreeMap<MessageRef, Result<LoadedRecord, String>>);
+
+impl BackupReader {
+    /// Also applies the entries that a member has not committed.
+    pub fn open(path: &Path) -> Result<BackupReader, EngineError> {
+        let mut directory = OfflineDataDir::open(path)?;
+        if let Some(refusal) = directory.take_refusal() {
+            return Err(refusal.within(path));
+        }
+        let needs_upgrade = directory.needs_upgrade();
+        let node = if needs_upgrade {
+            upgrade::preview(directory.survey(), &EngineSettings::default())?.0
+        } else {
+            restore::inspected(directory.survey())?.node
+        };
+        Ok(BackupReader {
+            directory,
+            node,
+            needs_upgrade,
+        })
+    }
+
+    /// See [`BrokerEngine::identity`](crate::BrokerEngine::identity).
+    pub fn identity(&self) -> u128 {
+        self.directory.survey().node.map_or(0, |node| node.0)
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub fn walk<'r>(&'r self, index: MessageIndex<'r>) -> IndexWalk<'r> {
+        IndexWalk {
+            reader: self,
+            index,
+            next: Position(0),
+            page: None,
+        }
+    }
+
+    pub fn read(&self, messages: impl Iterator<Item = MessageRef>) -> BackupRecords {
+        let ids = messages.filter_map(|message| RecordId::from_number(message.as_u64()));
+        let mut ids = Vec::from_iter(ids);
+        ids.sort_unstable();
+        ids.dedup();
+        let mut records = BTreeMap::new();
+        self.directory.survey().records(&ids, |id, record| {
+            let mut record = record.map_err(|error| error.to_string());
+            if self.needs_upgrade {
+                record = record.and_then(|old| match upgrade::record(&old) {
+                    Ok(new) => Ok(new.as_slice().into()),
+                    Err(error) => Err(error.to_string()),
+                });
+            }
+            records.extend(MessageRef::from_u64(id.number()).map(|message| (message, record)));
+        });
+        BackupRecords(records)
+    }
+
+    /// Whether the sender has cancelled a delayed message. It stays in its bucket until it is due.
+    pub fn is_recalled(&self, record: &Record<'_>, due: Millis) -> bool {
+        let (marks, envelope) = (self.node.log_state().recalls(), &record.envelope);
+        let mut is_recalled = false;
+        if !marks.is_empty() {
+            formats::view::with_properties(record, &mut |properties| {
+                if let Some(Value::Text(id)) = properties.property(RecallMark::ID_PROPERTY) {
+                    let mark = RecallMark::of(due, envelope.namespace, envelope.address, id);
+                    is_recalled = marks.contains(mark);
+                }
+            });
+        }
+        is_recalled
+    }
+
+    fn page(&self, slot: PageSlot) -> Result<Box<[IndexEntry]>, String> {
+        let page = self.directory.survey().page(to_store(slot));
+        let page = page.map_err(|error| error.to_string())?;
+        entries_from(&page).map_err(|error| error.to_string())
+    }
+}
+
+impl BackupRecords {
+    pub fn get(&self, message: MessageRef) -> Result<Record<'_>, String> {
+        Record::decode(self.bytes(message)?).map_err(|error| error.to_string())
+    }
+
+    /// The message of an index entry as it is in this queue, without the others that share its record.
+    pub fn in_queue(&self, queue: QueueId, entry: IndexEntry) -> Result<Record<'_>, String> {
+        let bytes = self.bytes(entry.message(ShardId::LOG))?;
+        let record = Record::decode_in(bytes, queue).map_err(|error| error.to_string())?;
+        if !record.envelope.is_packed {
+            return Ok(record);
+        }
+        let message = PackedMessages::of(&record, entry.packed_at()).next();
+        let message = message.ok_or("a packed record lacks a message")?;
+        Ok(record.unpacked(message, formats::amqp10::chunks::body_of(message)))
+    }
+
+    fn bytes(&self, message: MessageRef) -> Result<&[u8], String> {
+        match self.0.get(&message) {
+            Some(Ok(record)) => Ok(record),
+            Some(Err(error)) => Err(error.clone()),
+            None => Err(format!("message {message} is not in the log")),
+        }
+    }
+}
+
+impl Iterator for IndexWalk<'_> {
+    type Item = (Position, Result<IndexEntry, String>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (position, found, page) = match self.index {
+            MessageIndex::Queue(queue) => {
+                let position = queue.next_live(self.next)?;
+                (position, queue.entry(position), queue.page_range(position))
+            }
+            MessageIndex::Pages(pages) => {
+                let position = pages.next_live(self.next)?;
+                (position, pages.get(position), pages.page_range(position))
+            }
+        };
+        self.next = position.next();
+        let slot = match found {
+            EntryLookup::Entry(entry) => return Some((position, Ok(entry))),
+            EntryLookup::Spilled(slot) => slot,
+            EntryLookup::Absent => unreachable!("position {position:?} is live"),
+        };
+        self.page.take_if(|(loaded, _)| *loaded != slot);
+        let (_, entries) = (self.page).get_or_insert_with(|| (slot, self.reader.page(slot)));
+        let entry = entries.as_ref().map_err(String::clone).and_then(|entries| {
+            let entry = entries.get((position.0 - page.start.0) as usize);
+            entry.copied().ok_or("an index page is too short".into())
+        });
+        Some((position, entry))
+    }
+}

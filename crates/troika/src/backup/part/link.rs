@@ -1,0 +1,94 @@
+//! The requests of a restore to the running server.
+
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::Duration;
+
+use api::client::{ControlClient, ControlClientError};
+use api::request::ControlRequest;
+use api::restore::{RestoreAnswer, RestoreRequest};
+use cli::ServerOptions;
+use cli::failure::CommandFailure;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use terminal::say::complain;
+
+/// Between two attempts during an alarm or an election.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Connects for each call, because the server closes a connection while a person thinks.
+pub struct ServerLink<'s> {
+    server: &'s ServerOptions,
+    data_dir: PathBuf,
+}
+
+impl<'s> ServerLink<'s> {
+    /// Fails if no server is running.
+    pub fn open(server: &'s ServerOptions) -> Result<ServerLink<'s>, CommandFailure> {
+        let data_dir = server.data_dir()?;
+        ControlClient::connect(&data_dir).map_err(|error| server.failure(error))?;
+        Ok(ServerLink { server, data_dir })
+    }
+
+    /// Like [`ServerLink::try_ask`], where a refusal ends the restore.
+    pub fn ask<T: DeserializeOwned>(
+        &self,
+        requests: &[RestoreRequest],
+    ) -> Result<T, CommandFailure> {
+        Ok(self.try_ask(requests)??)
+    }
+
+    /// Returns the result of the last request, or the first refusal. If the server says to wait, all requests are
+    /// repeated for as long as it takes.
+    pub fn try_ask<T: DeserializeOwned>(
+        &self,
+        requests: &[RestoreRequest],
+    ) -> Result<Result<T, String>, CommandFailure> {
+        let mut said = String::new();
+        loop {
+            match self.call(requests) {
+                Ok(RestoreAnswer::Done(result)) => {
+                    return Ok(Ok(serde_json::from_value(result).map_err(unreadable)?));
+                }
+                Ok(RestoreAnswer::Wait(why)) => {
+                    if why != said {
+                        complain(format_args!("waiting: {why}"));
+                        said = why;
+                    }
+                    sleep(PAUSE);
+                }
+                Err(error) if self.is_refusal(&error) => return Ok(Err(error.to_string())),
+                Err(error) => return Err(self.server.failure(error)),
+            }
+        }
+    }
+
+    fn call(
+        &self,
+        requests: &[RestoreRequest],
+    ) -> Result<RestoreAnswer<Value>, ControlClientError> {
+        let mut client = ControlClient::connect(&self.data_dir)?;
+        let mut answer = RestoreAnswer::Done(Value::Null);
+        for request in requests {
+            let result = client.call(&ControlRequest::Restore(request.clone()), &mut |_| {})?;
+            let read = serde_json::from_value(result);
+            answer = read.map_err(|error| ControlClientError::Invalid(unreadable(error)))?;
+            if let RestoreAnswer::Wait(_) = answer {
+                break;
+            }
+        }
+        Ok(answer)
+    }
+
+    /// A lost connection has the same kind of error as a refusal.
+    fn is_refusal(&self, error: &ControlClientError) -> bool {
+        matches!(
+            error,
+            ControlClientError::Refused(_) | ControlClientError::Missing(_)
+        ) && ControlClient::finds_server(&self.data_dir)
+    }
+}
+
+fn unreadable(error: serde_json::Error) -> String {
+    format!("the server's answer cannot be read: {error}")
+}

@@ -1,0 +1,250 @@
+//! Restores one queue, topic or virtual host into the running server.
+//!
+//! The command [selects](selection) the objects in the backup, says what it will do, creates what is missing, and
+//! [copies](copy) the messages of each source. The server decides which of them it lacks, and logs the progress with
+//! them. So the command keeps no state, and can be repeated.
+
+mod copy;
+mod link;
+mod selection;
+mod source;
+
+use std::env::temp_dir;
+use std::path::Path;
+
+use api::restore::{DEFINITIONS_MAX, DefinitionOutcome, RestoreRequest, RestoredDefinitions};
+use clap::{ArgGroup, Args};
+use cli::ServerOptions;
+use cli::consent::{agrees, has_person};
+use cli::failure::CommandFailure;
+use engine::backup_reader::BackupReader;
+use indicatif::HumanBytes;
+use terminal::say::{complain, say};
+
+use super::progress::Progress;
+use super::source::Source;
+use copy::CopiedMessages;
+use link::ServerLink;
+use selection::{BackupPart, PartDefinition};
+
+/// The plan names this many objects of each step, unless it is a dry run.
+const LISTED_MAX: usize = 20;
+
+#[derive(Args)]
+#[command(group = ArgGroup::new("part").multiple(true).conflicts_with("replace"))]
+pub struct PartOptions {
+    /// Restore only this queue or stream, into the running server
+    #[arg(long, value_name = "NAME", group = "part")]
+    queue: Option<String>,
+    /// Restore only this RocketMQ topic, into the running server
+    #[arg(long, value_name = "NAME", group = "part", conflicts_with = "queue")]
+    topic: Option<String>,
+    /// Restore only this virtual host, into the running server. With --queue or --topic: their virtual host
+    #[arg(long, value_name = "NAME", group = "part")]
+    vhost: Option<String>,
+    /// Give the queue, topic or virtual host this name
+    #[arg(long = "as", value_name = "NAME", requires = "part")]
+    new_name: Option<String>,
+    /// Fill empty queues again that an earlier restore has filled
+    #[arg(long, requires = "part")]
+    again: bool,
+    /// Only say what the restore of a queue, topic or virtual host would do
+    #[arg(long, requires = "part")]
+    dry_run: bool,
+    /// Do not ask for confirmation on a terminal
+    #[arg(long, short, requires = "part")]
+    yes: bool,
+}
+
+impl PartOptions {
+    pub fn is_chosen(&self) -> bool {
+        self.queue.is_some() || self.topic.is_some() || self.vhost.is_some()
+    }
+}
+
+pub fn restore(
+    backup: &Path,
+    server: &ServerOptions,
+    options: &PartOptions,
+) -> Result<(), CommandFailure> {
+    let link = ServerLink::open(server)?;
+    // An archive is not unpacked in the data directory, where it could raise the disk alarm.
+    let opened = Source::open(backup)?.open_read_only(&temp_dir(), &Progress::start())?;
+    let reader = BackupReader::open(opened.dir()).map_err(|error| error.to_string())?;
+    let part = BackupPart::select(&reader, options)?;
+    say_plan(&link, &part, options)?;
+    if options.dry_run {
+        say!("nothing was changed");
+        return Ok(());
+    }
+    if !options.yes && has_person() && !agrees("Restore?")? {
+        return Err("nothing was changed".to_owned().into());
+    }
+    let faults = execute(&link, &reader, &part, options).map_err(|failure| CommandFailure {
+        text: format!("{}; the same command continues the restore", failure.text),
+        ..failure
+    })?;
+    match faults {
+        0 => Ok(()),
+        _ => Err("the restore is incomplete; the same command continues it"
+            .to_owned()
+            .into()),
+    }
+}
+
+fn say_plan(
+    link: &ServerLink<'_>,
+    part: &BackupPart,
+    options: &PartOptions,
+) -> Result<(), CommandFailure> {
+    let (mut created, mut existing, mut notes) = (Vec::new(), 0, part.notes.clone());
+    let is_missing = |(_, outcome): (_, DefinitionOutcome)| outcome == DefinitionOutcome::Created;
+    if ask(link, part, &part.needed, RestoreRequest::Preview)?
+        .into_iter()
+        .any(is_missing)
+    {
+        let vhost = &part.vhost;
+        let text =
+            format!("the server has no virtual host \"{vhost}\"; add it, or restore all of it");
+        return Err(text.into());
+    }
+    for definitions in [&part.namespace, &part.first, &part.last] {
+        for (label, outcome) in ask(link, part, definitions, RestoreRequest::Preview)? {
+            match outcome {
+                DefinitionOutcome::Created => created.push(format!("create {label}")),
+                DefinitionOutcome::Exists => existing += 1,
+                DefinitionOutcome::Withheld => {
+                    notes.insert(format!(
+                        "{label}: a restore brings back no user and no right"
+                    ));
+                }
+                DefinitionOutcome::Refused(why) => return Err(why.into()),
+            }
+        }
+    }
+    let sources = part.sources.iter().filter(|source| source.messages > 0);
+    let copied = sources.map(|source| {
+        let (messages, bytes) = (count(source.messages), HumanBytes(source.bytes));
+        format!(
+            "add to {} what it lacks of {messages} (about {bytes})",
+            source.label
+        )
+    });
+    say!("restoring {} into the running server will", part.label);
+    let listed_max = if options.dry_run {
+        usize::MAX
+    } else {
+        LISTED_MAX
+    };
+    for steps in [created, copied.collect()] {
+        steps
+            .iter()
+            .take(listed_max)
+            .for_each(|step| say!("  {step}"));
+        if let more @ 1.. = steps.len().saturating_sub(listed_max) {
+            say!("  do the same for {more} more, which --dry-run lists");
+        }
+    }
+    if existing > 0 {
+        say!("  leave the definitions that exist as they are: {existing}");
+    }
+    if part.sources.iter().any(|source| source.messages > 0) {
+        say!("  bring back also the messages that were consumed after the backup");
+    } else {
+        say!("  add no messages: the backup has none");
+    }
+    if !notes.is_empty() {
+        say!("not restored:");
+        notes.iter().for_each(|note| say!("  {note}"));
+    }
+    Ok(())
+}
+
+/// Returns the number of objects and sources that are not restored, or not completely.
+fn execute(
+    link: &ServerLink<'_>,
+    reader: &BackupReader,
+    part: &BackupPart,
+    options: &PartOptions,
+) -> Result<usize, CommandFailure> {
+    let mut faults = define(link, part, &part.namespace)? + define(link, part, &part.first)?;
+    let (progress, mut total) = (Progress::start(), CopiedMessages::default());
+    progress.step(
+        "restoring",
+        Some(part.sources.iter().map(|it| it.bytes).sum()),
+    );
+    for source in &part.sources {
+        let fault = copy::copy(link, reader, source, options.again, &progress, &mut total)?;
+        if let Some(fault) = fault {
+            complain(format_args!("{}: {fault}", source.label));
+            faults += 1;
+        }
+    }
+    drop(progress);
+    faults += define(link, part, &part.last)? + define(link, part, &part.openings)?;
+    say_result(&total);
+    Ok(faults)
+}
+
+fn say_result(total: &CopiedMessages) {
+    say!("restored {}", count(total.restored));
+    for (messages, why) in [
+        (total.present, "the server still has"),
+        (total.expired, "expired after the backup"),
+        (total.damaged, "the backup cannot read"),
+        (
+            total.earlier,
+            "an earlier restore has handled; --again repeats that for an empty queue",
+        ),
+    ] {
+        if messages > 0 {
+            say!("left out {} that {why}", count(messages));
+        }
+    }
+    for label in &total.without_offsets {
+        say!(
+            "not restored: the consumers' offsets in {label}, whose messages now have other offsets"
+        );
+    }
+}
+
+/// Returns the number of refusals.
+fn define(
+    link: &ServerLink<'_>,
+    part: &BackupPart,
+    definitions: &[PartDefinition],
+) -> Result<usize, CommandFailure> {
+    let mut refusals = 0;
+    for (label, outcome) in ask(link, part, definitions, RestoreRequest::Define)? {
+        if let DefinitionOutcome::Refused(why) = outcome {
+            complain(format_args!("{label}: {why}"));
+            refusals += 1;
+        }
+    }
+    Ok(refusals)
+}
+
+/// Returns the label and the outcome of each definition.
+fn ask<'p>(
+    link: &ServerLink<'_>,
+    part: &BackupPart,
+    definitions: &'p [PartDefinition],
+    request: fn(RestoredDefinitions) -> RestoreRequest,
+) -> Result<Vec<(&'p str, DefinitionOutcome)>, CommandFailure> {
+    let mut outcomes = Vec::new();
+    for chunk in definitions.chunks(DEFINITIONS_MAX) {
+        let answered: Vec<DefinitionOutcome> = link.ask(&[request(RestoredDefinitions {
+            vhost: part.vhost.clone(),
+            definitions: chunk.iter().map(|it| it.definition.clone()).collect(),
+        })])?;
+        outcomes.extend(chunk.iter().map(|it| &*it.label).zip(answered));
+    }
+    Ok(outcomes)
+}
+
+fn count(messages: u64) -> String {
+    match messages {
+        1 => "1 message".to_owned(),
+        _ => format!("{messages} messages"),
+    }
+}

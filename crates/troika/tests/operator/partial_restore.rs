@@ -1,0 +1,591 @@
+//! One queue, topic or virtual host is restored from a backup into a running server or cluster.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use api::client::{ControlClient, ControlClientError};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::topology::TopologyFact;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::control::{bench, done, fails, fields, json, troika};
+use crate::http;
+use crate::member_backup::{BackedUpMember, start_all};
+use crate::memory::amqp_client::MemoryAmqpClient;
+use crate::released_members::{self, ask, check_jobs_and_subscription, holds, row, rows};
+use crate::released_protocols::{check_mqtt, check_streams};
+use crate::server::{OperatorProcess, OperatorServer, free_address};
+use crate::upgrade::{copy, fixture};
+use crate::waiting::until;
+
+/// They need six batches.
+const MANY: u64 = 1300;
+const RESTORE: &str = "restore copy --queue orders";
+
+fn started() -> (TempDir, OperatorServer, u16) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = OperatorServer::start(dir.path(), "log", &[]);
+    let port = server.ready().port();
+    (dir, server, port)
+}
+
+fn send(dir: &Path, queue: &str, bodies: &str) {
+    for body in bodies.split(' ') {
+        done(dir, &format!("send queue://{queue} --body {body}"));
+    }
+}
+
+#[track_caller]
+fn says(output: &str, texts: &[&str]) {
+    for text in texts {
+        assert!(output.contains(text), "{text:?} is not in:\n{output}");
+    }
+}
+
+/// All that a consumer would see of the messages, and the times when they arrived.
+fn contents(dir: &Path, queue: &str) -> Vec<Value> {
+    let mut messages = ask(
+        dir,
+        &format!("queue peek {queue} --limit 10000 --body-bytes 16"),
+    );
+    let mut messages = std::mem::take(messages.as_array_mut().unwrap());
+    for message in &mut messages {
+        for place in ["id", "queue", "topic"] {
+            message.as_object_mut().unwrap().remove(place);
+        }
+    }
+    messages
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else if path.is_file() {
+            found.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    found
+}
+
+/// Each body begins with another time.
+fn fill(port: u16) {
+    let words = format!("--fill {MANY} --size 4000 --queue orders --keep");
+    assert!(bench(port, &words).status().unwrap().success());
+}
+
+fn in_background(dir: &Path) -> OperatorProcess {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+    command.current_dir(dir).args(RESTORE.split(' '));
+    command.args(["--data-dir", "data"]).stdout(Stdio::null());
+    OperatorProcess::start(command.stderr(File::create(dir.join("errors")).unwrap()))
+}
+
+fn ready(dir: &Path) -> u64 {
+    let shown = serde_json::from_slice(&troika(dir, "queue show orders --json").stdout);
+    let shown: Value = shown.unwrap_or_default();
+    shown["queue"]["ready"].as_u64().unwrap_or(0)
+}
+
+#[test]
+fn a_deleted_queue_comes_back_with_its_arguments_bindings_and_priorities() {
+    let (dir, _server, port) = started();
+    let dir = dir.path();
+    let mut client = MemoryAmqpClient::open(port);
+    client.declare_with_priorities("orders", 3);
+    client.fill_priorities("orders", 3, 9, 5);
+    done(dir, "exchange declare shop --type topic");
+    done(dir, "binding add shop orders --key order.*");
+    done(dir, "send shop order.new --body large -H colour=red");
+    client.fill(&["orders".to_owned()], 1, 2_500_000);
+    done(dir, "queue declare other");
+    done(dir, "backup copy");
+    let (before, backup) = (contents(dir, "orders"), files(&dir.join("copy")));
+    send(dir, "other", "newer");
+    done(dir, "queue delete orders");
+    done(dir, "exchange delete shop");
+
+    let plan = done(dir, &format!("{RESTORE} --dry-run"));
+    says(
+        &plan,
+        &[
+            "create queue \"orders\"",
+            "create exchange \"shop\"",
+            "11 messages",
+            "delivery counts",
+        ],
+    );
+    fails(dir, "queue peek orders", 1);
+    says(&done(dir, RESTORE), &["restored 11 messages"]);
+    assert_eq!(contents(dir, "orders"), before);
+    holds(dir, "other", &["newer"]);
+    // Other arguments would be refused.
+    client.declare_with_priorities("orders", 3);
+
+    says(
+        &done(dir, RESTORE),
+        &["restored 0 messages", "11 messages that an earlier restore"],
+    );
+    let archive = troika(dir, "backup -");
+    fs::write(dir.join("copy.tar"), archive.stdout).unwrap();
+    done(dir, "restore copy.tar --queue orders --as copy");
+    done(dir, "send shop order.next --body bound");
+    assert_eq!(contents(dir, "copy"), before);
+    assert_eq!(client.count("orders"), 12);
+    says(&done(dir, "changes"), &["restore messages"]);
+    assert!(files(&dir.join("copy")) == backup);
+    says(
+        &fails(dir, "restore copy --queue order", 1),
+        &["the backup has no queue"],
+    );
+}
+
+#[test]
+fn a_queue_gets_only_the_messages_that_it_lacks() {
+    let (dir, _server, port) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2 3 4");
+    done(dir, "backup copy");
+    send(dir, "orders", "5");
+    done(dir, "backup later");
+    done(dir, "queue purge orders --text 3");
+    // It holds the first message, and does not acknowledge it.
+    let mut client = MemoryAmqpClient::open(port);
+    client.consume("orders", 1);
+    until("one is delivered", || ready(dir) == 3);
+    says(
+        &done(dir, RESTORE),
+        &["restored 1 message", "3 messages that the server still has"],
+    );
+    drop(client);
+    until("it is returned", || ready(dir) == 5);
+    holds(dir, "orders", &["1", "2", "4", "5", "3"]);
+    says(
+        &done(dir, &format!("{RESTORE} --again")),
+        &["restored 0 messages"],
+    );
+
+    done(dir, "queue purge orders");
+    says(&done(dir, RESTORE), &["restored 0 messages", "--again"]);
+    done(dir, &format!("{RESTORE} --again"));
+    says(
+        &done(dir, "restore later --queue orders"),
+        &["restored 1 message"],
+    );
+    holds(dir, "orders", &["1", "2", "3", "4", "5"]);
+}
+
+/// Both servers go on from one backup, so their next messages have the same positions and ids.
+#[test]
+fn a_stopped_servers_directory_gives_the_messages_that_only_it_has() {
+    let (old, mut server, _) = started();
+    let old = old.path();
+    done(old, "queue declare orders");
+    send(old, "orders", "both");
+    server.process.end();
+    let new = tempfile::tempdir().unwrap();
+    let new = new.path();
+    done(new, &format!("restore {}/data", old.display()));
+    let [mut first, _second] = [(old, "old"), (new, "new")].map(|(dir, body)| {
+        let mut server = OperatorServer::start(dir, "log", &[]);
+        server.ready();
+        send(dir, "orders", body);
+        server
+    });
+    let words = format!("restore {}/data --queue orders", old.display());
+    says(&fails(new, &words, 1), &["is in use by"]);
+    first.process.kill();
+    done(new, &words);
+    holds(new, "orders", &["both", "new", "old"]);
+}
+
+#[test]
+fn limits_and_duplicate_detection_drop_nothing() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2 3");
+    let window = "--argument x-message-deduplication=true";
+    done(dir, &format!("queue declare unique {window}"));
+    let unique = "send queue://unique -H x-deduplication-header=key --body";
+    done(dir, &format!("{unique} old"));
+    done(dir, "backup copy");
+    done(dir, "queue purge orders");
+    send(dir, "orders", "new");
+    done(dir, r#"policy set short ^orders {"max-length":3}"#);
+    says(
+        &fails(dir, RESTORE, 1),
+        &["length limit", "the same command continues"],
+    );
+    holds(dir, "orders", &["new", "1", "2"]);
+    done(dir, "receive orders");
+    done(dir, RESTORE);
+    holds(dir, "orders", &["1", "2", "3"]);
+
+    done(dir, "queue purge unique");
+    done(dir, &format!("{unique} new"));
+    done(dir, "restore copy --queue unique");
+    holds(dir, "unique", &["new", "old"]);
+    let next = "send queue://unique -H x-deduplication-header=next --body";
+    done(dir, &format!("{next} first"));
+    fails(dir, &format!("{next} second"), 1);
+    holds(dir, "unique", &["new", "old", "first"]);
+}
+
+#[test]
+fn a_damaged_record_costs_only_its_message() {
+    let (dir, mut server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 damaged 3");
+    // Its checkpoint lets the directory open without the record.
+    server.process.end();
+    fs::rename(dir.join("data"), dir.join("intact")).unwrap();
+    fs::create_dir_all(dir.join("copy/log")).unwrap();
+    for (path, bytes) in files(&dir.join("intact")) {
+        let name = path.strip_prefix(dir.join("intact")).unwrap();
+        fs::write(dir.join("copy").join(name), bytes).unwrap();
+    }
+    let segment = dir.join("copy/log/0000000001.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(7).position(|it| it == b"damaged").unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).unwrap();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    says(&fails(dir, RESTORE, 1), &["the backup is damaged"]);
+    holds(dir, "orders", &["1", "3"]);
+    done(dir, "restore intact --queue orders");
+    holds(dir, "orders", &["1", "3", "damaged"]);
+}
+
+#[test]
+fn a_restore_waits_for_an_alarm_and_continues_after_kills() {
+    let (dir, mut server, port) = started();
+    let dir = dir.path();
+    fill(port);
+    done(dir, "backup copy");
+    let before = contents(dir, "orders");
+    assert_eq!(before.len() as u64, MANY);
+    done(dir, "queue delete orders");
+
+    done(dir, "rabbitmqctl set_disk_free_limit 1000000GB");
+    released_members::until(dir, "status", |status| status["disk_alarm"] == true);
+    let mut command = in_background(dir);
+    let errors = || fs::read_to_string(dir.join("errors")).unwrap();
+    until("it waits", || errors().contains("waiting: the disk alarm"));
+    assert_eq!(ready(dir), 0);
+    done(dir, "rabbitmqctl set_disk_free_limit 1MB");
+    until("it goes on", || ready(dir) > 0);
+    command.kill();
+
+    let (stored, mut command) = (ready(dir), in_background(dir));
+    until("it goes on", || ready(dir) >= MANY.min(stored + 1));
+    server.process.kill();
+    command.wait();
+    let mut server = OperatorServer::start(dir, "again", &[]);
+    server.ready();
+    done(dir, RESTORE);
+    assert!(contents(dir, "orders") == before);
+}
+
+#[test]
+fn a_restore_through_a_follower_outlasts_its_leader() {
+    let (single, _server, port) = started();
+    fill(port);
+    done(single.path(), "backup copy");
+    let before = contents(single.path(), "orders");
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    fs::write(root.join("secret"), "the secret of this test").unwrap();
+    let mut members = ["a", "b", "c"].map(|name| {
+        fs::create_dir(root.join(name)).unwrap();
+        BackedUpMember {
+            dir: root.join(name),
+            name: free_address().to_string(),
+            server: None,
+        }
+    });
+    start_all(&mut members);
+    members.sort_by_cached_key(|it| ask(&it.dir, "cluster status")["role"] == "leader");
+    let [follower, other, leader] = &mut members;
+    copy(&single.path().join("copy"), &follower.dir.join("copy"));
+    let mut command = in_background(&follower.dir);
+    until("it has begun", || ready(&leader.dir) > 0);
+    leader.server = None;
+    let errors = || fs::read_to_string(follower.dir.join("errors")).unwrap();
+    assert!(command.wait().success(), "{}", errors());
+    assert!(contents(&other.dir, "orders") == before);
+
+    // The backup of a member has what the cluster still has.
+    until("a backup", || {
+        troika(&other.dir, "backup own").status.success()
+    });
+    let output = done(&other.dir, "restore own --queue orders");
+    says(
+        &output,
+        &[
+            "restored 0 messages",
+            "1300 messages that the server still has",
+        ],
+    );
+}
+
+#[test]
+fn a_topic_keeps_its_offsets_and_those_of_its_groups() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "topic declare events --queues 1");
+    done(dir, "group declare billing");
+    done(dir, "send events paid --body read");
+    done(dir, "group reset billing events --to next");
+    done(dir, "send events paid --body unread");
+    done(dir, "backup copy");
+    let offsets = |topic: &str| {
+        let group = json(dir, "group show billing");
+        fields(
+            row(&group["offsets"], "topic", topic),
+            "broker_offset consumer_offset",
+        )
+    };
+    says(
+        &done(dir, "restore copy --topic events"),
+        &["2 messages that the server still has"],
+    );
+    done(dir, "topic delete events");
+    done(dir, "group delete billing");
+    done(dir, "restore copy --topic events");
+    done(dir, "restore copy --topic events --as other");
+    for topic in ["events", "other"] {
+        assert_eq!(offsets(topic), [2, 1]);
+        done(dir, &format!("send {topic} paid --body new"));
+        holds(dir, topic, &["read", "unread", "new"]);
+    }
+
+    // The group must not skip the message of a producer that has created the topic again.
+    done(dir, "topic delete events");
+    done(dir, "topic declare events --queues 1");
+    done(dir, "send events paid --body early");
+    says(
+        &done(dir, "restore copy --topic events"),
+        &["not restored: the consumers' offsets"],
+    );
+    holds(dir, "events", &["early", "read", "unread"]);
+}
+
+#[test]
+fn a_virtual_host_gets_its_definitions_and_no_rights() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let config = "[[users]]\nname = 'ann'\npassword = 'sesame'\n";
+    fs::write(dir.join("troika.toml"), config).unwrap();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    for words in [
+        "vhost add shop",
+        "user add bob --no-password",
+        "user add eve --no-password",
+        "permission set bob --vhost shop .* .* .*",
+        "permission set eve --vhost shop .* .* .*",
+        "permission set ann --vhost shop ^$ ^$ ^orders$",
+        r#"policy set short ^orders {"max-length":7} --vhost shop"#,
+        "queue declare orders --vhost shop",
+        "send queue://orders --body 1 --vhost shop",
+    ] {
+        done(dir, words);
+    }
+    done(dir, "backup copy");
+    done(dir, "vhost delete shop");
+    done(dir, "user delete eve");
+    let words = "restore copy --vhost shop";
+    says(
+        &fails(dir, &format!("{words} --queue orders"), 1),
+        &["the server has no virtual host"],
+    );
+    let withheld = "permissions of user \"bob\": a restore brings back no user and no right";
+    says(&done(dir, words), &[withheld]);
+    done(dir, &format!("{words} --as trial"));
+    for vhost in ["shop", "trial"] {
+        holds(dir, &format!("orders --vhost {vhost}"), &["1"]);
+        row(
+            &json(dir, &format!("list policies --vhost {vhost}")),
+            "name",
+            "short",
+        );
+        let rights = json(dir, &format!("permission show ann --vhost {vhost}"));
+        assert_eq!(
+            fields(row(&rights, "name", "orders"), "read write"),
+            [true, false]
+        );
+    }
+    assert!(rows(&json(dir, "list users")).all(|user| user["name"] != "eve"));
+    assert!(rows(&json(dir, "list permissions")).all(|it| it["user"] != "bob"));
+}
+
+/// The fixture has what real clients of each protocol have stored. A member's directory is a source, too.
+#[test]
+fn all_protocols_come_back_from_the_last_release() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(
+        dir.join("troika.toml"),
+        "listeners.mqtt = 0\n[[users]]\nname = 'ann'\npassword = 'sesame'\n",
+    )
+    .unwrap();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    copy(&fixture("a68551c2/cluster/2"), &dir.join("copy"));
+    let words = "restore copy --vhost /";
+    let plan = done(dir, &format!("{words} --dry-run"));
+    says(&plan, &["XA transactions", "wills", "history"]);
+    // A migration had suspended its limit of one message.
+    says(
+        &fails(dir, words, 1),
+        &["queue \"migrated\": the queue has reached"],
+    );
+    done(dir, "receive migrated");
+    says(&done(dir, words), &["restored 1 message"]);
+    assert!(rows(&json(dir, "bridge list")).all(|bridge| bridge["state"] == "paused"));
+    for p in ["early", "late"] {
+        check_mqtt(dir, p);
+        check_streams(dir, p);
+        check_annotations_and_parts(dir, p);
+        check_jobs_and_subscription(dir, p);
+        let group = json(dir, &format!("group show {p}-group"));
+        assert_eq!(
+            fields(&group["offsets"][0], "broker_offset consumer_offset"),
+            [5, 1]
+        );
+        // Its only message was recalled.
+        holds(dir, &format!("{p}-timed"), &[]);
+    }
+    assert_eq!(contents(dir, "paged-topic").len(), 1060);
+    assert_eq!(contents(dir, "paged-stream").len(), 1060);
+}
+
+fn check_annotations_and_parts(dir: &Path, p: &str) {
+    let message = &contents(dir, &format!("{p}.annotated"))[0];
+    assert_eq!(message["properties"]["headers"]["colour"], "green");
+    for queue in [format!("{p}.left"), format!("{p}.right")] {
+        assert_eq!(contents(dir, &queue)[0]["routing_key"], json!(queue));
+    }
+}
+
+#[test]
+fn the_first_releases_are_sources() {
+    for release in ["f290469", "b27e9dff"] {
+        let (dir, _server, _) = started();
+        let (dir, whole) = (dir.path(), tempfile::tempdir().unwrap());
+        let folder = format!("{release}/data");
+        copy(&fixture(&folder), &dir.join("copy"));
+        let _original = released_members::start(whole.path(), &folder, "");
+        for queue in ["early.many", "late.many", "sparse"] {
+            done(dir, &format!("restore copy --queue {queue}"));
+            let seen = |dir| {
+                let messages = contents(dir, queue);
+                Vec::from_iter(messages.iter().map(|it| fields(it, "payload routing_key")))
+            };
+            assert!(
+                !seen(dir).is_empty() && seen(dir) == seen(whole.path()),
+                "{release} {queue}"
+            );
+        }
+        // Retention has removed the beginning of this topic's second queue.
+        done(dir, "restore copy --topic early-topic");
+        for end in ["first", "next"] {
+            let offsets = |dir| {
+                done(dir, "group declare probe");
+                done(dir, &format!("group reset probe early-topic --to {end}"));
+                let group = json(dir, "group show probe");
+                Vec::from_iter(rows(&group["offsets"]).map(|it| it["consumer_offset"].clone()))
+            };
+            assert!(offsets(dir)[1].as_u64() > Some(0));
+            assert_eq!(offsets(dir), offsets(whole.path()), "{release}");
+        }
+    }
+}
+
+#[test]
+fn delayed_messages_keep_their_time_and_are_not_doubled() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    let delaying = "--type x-delayed-message --argument x-delayed-type=fanout";
+    done(dir, &format!("exchange declare later {delaying}"));
+    done(dir, "queue declare orders");
+    done(dir, "binding add later orders");
+    done(dir, "send later --body tomorrow -H x-delay=86400000");
+    done(dir, "backup copy");
+    let scheduled = |vhost: &str| {
+        let listed = json(dir, &format!("scheduled list --vhost {vhost}"));
+        Vec::from_iter(rows(&listed).map(|it| fields(it, "payload delayed_until_ms")))
+    };
+    let before = scheduled("/");
+    assert!(before.len() == 1 && before[0][1].is_u64(), "{before:?}");
+    done(dir, "exchange delete later");
+    for words in ["/", "/ --as trial", "/ --as trial"] {
+        done(dir, &format!("restore copy --vhost {words}"));
+    }
+    assert_eq!(
+        [scheduled("/"), scheduled("trial")],
+        [before.clone(), before]
+    );
+}
+
+#[test]
+fn malformed_and_remote_requests_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = http::start(dir);
+    let preview = json!({"restore": {"preview": {"vhost": "/", "definitions": []}}}).to_string();
+    let reply = http::call(api, http::GUEST, "POST", "/troika/control", &preview);
+    says(&reply.body, &["only on the machine of a server"]);
+    done(dir, "queue declare orders");
+    let mut client = ControlClient::connect(&dir.join("data")).unwrap();
+    let mut call = |request: Value| {
+        let request = serde_json::from_value(json!({ "restore": request })).unwrap();
+        client.call(&request, &mut |_| {})
+    };
+    let transfer = json!({
+        "vhost": "/", "target": {"queue": "orders"}, "node": "0", "source": 1, "offsets": {"start": 0, "end": 0},
+    });
+    call(json!({"begin": {"transfer": transfer, "again": false}})).unwrap();
+    let store = |position: u64, record: &str, detail: Value| {
+        let message = json!({"position": position, "message": 1, "record": {"inline": record}, "detail": detail});
+        json!({"store": {"transfer": transfer, "from": 1, "messages": [message]}})
+    };
+    let object = |fact: &TopologyFact| {
+        let mut bytes = Vec::new();
+        fact.encode(&mut bytes);
+        let object = json!({"object": {"fact": BASE64_STANDARD.encode(bytes)}});
+        json!({"define": {"vhost": "/", "definitions": [object]}})
+    };
+    // An envelope without a body.
+    let record = BASE64_STANDARD.encode([1, 0, 0, 0, 1, 0, 0, 0, 0]);
+    for request in [
+        store(1, "AQID", json!({"queued": 0})),
+        store(0, &record, json!({"queued": 0})),
+        store(u64::MAX, &record, json!({"queued": 0})),
+        store(1, &record, json!({"retained": "ann"})),
+        json!({"upload": {"id": 1, "offset": u64::MAX, "bytes": "AQID"}}),
+        object(&TopologyFact::UserRemoved {
+            name: "guest".into(),
+        }),
+    ] {
+        let answer = call(request.clone());
+        assert!(
+            matches!(answer, Err(ControlClientError::Invalid(_))),
+            "{request}: {answer:?}"
+        );
+    }
+    assert_eq!(ready(dir), 0);
+    call(store(1, &record, json!({"queued": 0}))).unwrap();
+    assert_eq!(ready(dir), 1);
+}
