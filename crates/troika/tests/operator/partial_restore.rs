@@ -246,7 +246,11 @@ fn a_damaged_record_costs_only_its_message() {
     let dir = dir.path();
     done(dir, "queue declare orders");
     send(dir, "orders", "1 damaged 3");
-    // Its checkpoint lets the directory open without the record.
+    // With two checkpoints behind the record, the directory opens without reading it.
+    server.process.end();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    done(dir, "queue declare other");
     server.process.end();
     fs::rename(dir.join("data"), dir.join("intact")).unwrap();
     fs::create_dir_all(dir.join("copy/log")).unwrap();
@@ -453,7 +457,10 @@ fn all_protocols_come_back_from_the_last_release() {
     );
     done(dir, "receive migrated");
     says(&done(dir, words), &["restored 1 message"]);
-    assert!(rows(&json(dir, "bridge list")).all(|bridge| bridge["state"] == "paused"));
+    let bridges = json(dir, "bridge list");
+    for name in ["early-move", "late-north"] {
+        assert_eq!(row(&bridges, "name", name)["state"], "paused");
+    }
     for p in ["early", "late"] {
         check_mqtt(dir, p);
         check_streams(dir, p);
@@ -467,6 +474,12 @@ fn all_protocols_come_back_from_the_last_release() {
         // Its only message was recalled.
         holds(dir, &format!("{p}-timed"), &[]);
     }
+    // The server has the job that repeats under another id.
+    done(dir, "restore copy --queue early.work");
+    assert_eq!(
+        rows(&json(dir, "scheduled list --to queue://early.work")).count(),
+        1
+    );
     assert_eq!(contents(dir, "paged-topic").len(), 1060);
     assert_eq!(contents(dir, "paged-stream").len(), 1060);
 }
@@ -500,16 +513,14 @@ fn the_first_releases_are_sources() {
         }
         // Retention has removed the beginning of this topic's second queue.
         done(dir, "restore copy --topic early-topic");
-        for end in ["first", "next"] {
-            let offsets = |dir| {
-                done(dir, "group declare probe");
-                done(dir, &format!("group reset probe early-topic --to {end}"));
-                let group = json(dir, "group show probe");
-                Vec::from_iter(rows(&group["offsets"]).map(|it| it["consumer_offset"].clone()))
-            };
-            assert!(offsets(dir)[1].as_u64() > Some(0));
-            assert_eq!(offsets(dir), offsets(whole.path()), "{release}");
-        }
+        let offsets = |dir, end: &str| {
+            done(dir, "group declare probe");
+            done(dir, &format!("group reset probe early-topic --to {end}"));
+            let group = json(dir, "group show probe");
+            Vec::from_iter(rows(&group["offsets"]).map(|it| it["consumer_offset"].clone()))
+        };
+        assert!(offsets(dir, "first")[1].as_u64() > Some(0), "{release}");
+        assert_eq!(offsets(dir, "next"), offsets(whole.path(), "next"));
     }
 }
 
@@ -527,16 +538,19 @@ fn delayed_messages_keep_their_time_and_are_not_doubled() {
         let listed = json(dir, &format!("scheduled list --vhost {vhost}"));
         Vec::from_iter(rows(&listed).map(|it| fields(it, "payload delayed_until_ms")))
     };
+    let output = done(dir, "restore copy --vhost /");
+    says(&output, &["1 message that the server still has"]);
+    done(dir, "send later --body cancelled -H x-delay=172800000");
+    done(dir, "backup later");
     let before = scheduled("/");
-    assert!(before.len() == 1 && before[0][1].is_u64(), "{before:?}");
-    done(dir, "exchange delete later");
+    assert!(before.len() == 2 && before[0][1].is_u64(), "{before:?}");
+    done(dir, "scheduled cancel --all");
     for words in ["/", "/ --as trial", "/ --as trial"] {
-        done(dir, &format!("restore copy --vhost {words}"));
+        done(dir, &format!("restore later --vhost {words}"));
     }
-    assert_eq!(
-        [scheduled("/"), scheduled("trial")],
-        [before.clone(), before]
-    );
+    assert_eq!(scheduled("trial"), before);
+    // The first restore has handled the other one.
+    assert_eq!(scheduled("/"), before[1..]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! if that position is live, and if the log has the same record under that id. The last check tells servers apart that
 //! have the same past, but have stored different messages since.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::restore::{
@@ -28,6 +29,7 @@ use super::progress::{self, INTAKE, RestoreProgress};
 use super::transfer::{LiveTarget, Transfer};
 use super::{RecordUpload, decode, invalid};
 use crate::error::ControlError;
+use crate::messages::delayed::DelayedBrowser;
 use crate::operations::record_action;
 
 pub(super) struct BatchMessage {
@@ -116,7 +118,10 @@ pub(super) fn store(
         first: extent.offsets.start,
         messages,
     })?;
-    compare_candidates(&transfer, &mut messages)?;
+    match transfer.target {
+        LiveTarget::Delayed => find_delayed(&transfer, &mut messages)?,
+        _ => compare_candidates(&transfer, &mut messages)?,
+    }
     let commit = CommitBatch {
         session: transfer.session.id(),
         namespace: transfer.namespace,
@@ -180,6 +185,43 @@ fn compare_candidates(
         } else {
             MessageVerdict::Missing
         };
+    }
+    Ok(())
+}
+
+/// Delayed messages outlast their queue. No index leads to one, so this lists all that the server has.
+fn find_delayed(
+    transfer: &Transfer<'_>,
+    messages: &mut [BatchMessage],
+) -> Result<(), ControlError> {
+    // A job that repeats gets a new record each time, and is known by its name.
+    let (mut jobs, mut others) = (BTreeMap::new(), BTreeMap::new());
+    let missing = messages.iter().enumerate();
+    for (place, message) in missing.filter(|(_, it)| it.verdict == MessageVerdict::Missing) {
+        if let Some(job) = Schedule::of(&message.record().envelope).filter(Schedule::continues) {
+            jobs.insert(job.job.to_owned(), place);
+        } else if transfer.has_source_id() {
+            others.insert(message.message, place);
+        }
+    }
+    // The list misses a job that is due while it is made, so a second one looks for the jobs again.
+    for _ in 0..2 {
+        let mut browser = DelayedBrowser::open(transfer.handle)?;
+        while !(jobs.is_empty() && others.is_empty())
+            && let Some((listed, bytes)) =
+                browser.next_where(&|it| !jobs.is_empty() || others.contains_key(&it.message))?
+        {
+            let live = Record::decode(&bytes).ok();
+            let Some(live) = live.filter(|it| it.envelope.namespace == transfer.namespace) else {
+                continue;
+            };
+            let job = Schedule::of(&live.envelope).and_then(|it| jobs.remove(it.job));
+            let same = (others.remove(&listed.message)).filter(|place| messages[*place].is(&live));
+            if let Some(place) = job.or(same) {
+                messages[place].verdict = MessageVerdict::Present;
+            }
+        }
+        others.clear();
     }
     Ok(())
 }
@@ -279,15 +321,7 @@ impl JudgeMessages {
                 let report = node.partition_report(*partition);
                 ((report.first..report.next).contains(&position), is_trimmed)
             }
-            LiveTarget::Retained(_) => (false, has_expired),
-            // Delayed messages outlast their queue. A job that repeats gets a new record each time.
-            LiveTarget::Delayed => {
-                if self.is_original && Schedule::of(&envelope).is_some_and(|it| it.continues()) {
-                    return MessageVerdict::Present;
-                }
-                let waits = matches!(message.detail, MessageDetail::Delayed { due_ms, .. } if due_ms > now.0);
-                (waits, has_expired)
-            }
+            LiveTarget::Retained(_) | LiveTarget::Delayed => (false, has_expired),
         };
         if has_expired {
             MessageVerdict::Expired
