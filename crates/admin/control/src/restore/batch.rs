@@ -308,7 +308,8 @@ struct JudgeMessages {
 impl JudgeMessages {
     fn verdict(&self, message: &BatchMessage, node: &Node, now: Millis) -> MessageVerdict {
         let (envelope, state) = (message.record().envelope, node.log_state());
-        let has_expired = envelope.expires.is_some_and(|at| at <= now);
+        let is_held = node.topology().hold().is_on();
+        let has_expired = !is_held && envelope.expires.is_some_and(|at| at <= now);
         let is_trimmed = self.is_original && message.position < self.first;
         let position = Position(message.position);
         let (is_live, has_expired) = match &self.target {
