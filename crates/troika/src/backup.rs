@@ -72,7 +72,7 @@ pub struct RestoreOptions {
     /// The directory with the backup, or a tar archive, which may be gzipped. `-` reads one from standard input
     #[arg(value_name = "DIR")]
     backup: PathBuf,
-    /// Where to put it [default: the data directory of the configuration, or troika-data]
+    /// The server's data directory [default: from the configuration, or troika-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The server's configuration file [default: troika.toml here, else the installed one]
