@@ -1,12 +1,15 @@
 //! A shovel that reads an exchange of its own cluster.
 
-use amqp::client::declare;
+use amqp::client::{declare, get};
 use bridge::BridgeFrontend;
 use broker::id::NamespaceId;
 use broker::topology::{
     ComponentChange, ComponentParameter, PermissionSpec, TopologyChange, UserSpec,
 };
+use declarations::resource::Resource;
+use gateway::access::Action;
 use gateway::bridges::{LinkState, SHOVEL};
+use gateway::guard::StoredRights;
 use serde_json::json;
 use testbed::amqp_client::{AmqpTestClient, PLAIN, frontends, harness};
 use testbed::harness::GatewayHarness;
@@ -92,4 +95,31 @@ fn attempts_that_never_consume_do_not_keep_its_queue() {
     assert_eq!(world.queue_status(&name).unwrap().ready, 1);
     (0..70).for_each(|_| world.advance_time(1_000));
     assert_eq!(world.queue_status(&name).map_or(0, |it| it.ready), 0);
+}
+
+#[test]
+fn a_pattern_that_matches_its_queue_by_chance_does_not_open_it() {
+    let mut world = cluster_with_shovel(None);
+    let name = shovel_queue(&world).unwrap();
+    world.change(TopologyChange::SetUser(UserSpec::configured("guest", "")));
+    for (pattern, is_open) in [(".*", true), ("^(out|amq.shovel.*)$", false)] {
+        world.change(TopologyChange::SetPermission(PermissionSpec {
+            configure: pattern.into(),
+            write: pattern.into(),
+            read: pattern.into(),
+            ..PermissionSpec::new("guest")
+        }));
+        let answers =
+            AmqpTestClient::open(&mut world).call(&mut world, 1, &[get("out"), get(&name)]);
+        assert!(answers[0].contains("get-empty"), "{answers:?}");
+        assert_eq!(answers[1].contains("403"), !is_open, "{answers:?}");
+        let stored = StoredRights::of(world.topology().scope(NamespaceId::DEFAULT), "guest");
+        for action in [Action::Configure, Action::Write, Action::Read] {
+            assert_eq!(
+                stored.check(action, Resource::Queue(&name)).is_ok(),
+                is_open
+            );
+        }
+    }
+    assert_eq!(world.link_reports()[0].state, LinkState::Running);
 }

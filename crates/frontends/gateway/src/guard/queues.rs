@@ -7,6 +7,7 @@ use declarations::activemq::names::{LISTENER, SUBSCRIPTION, SubscriptionQueue, T
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::mqtt_queues::{MqttQueue, SESSION_PREFIX, SHARED_PREFIX};
+use declarations::predeclared::SHOVEL_PREFIX;
 use declarations::resource::Resource;
 
 use super::{PermittedCommand, Rights, StoredRights, Waiver};
@@ -44,7 +45,32 @@ pub(super) fn begins_subscription_queue(text: &str) -> bool {
     prefixes.any(|prefix| prefix.starts_with(text) || text.starts_with(prefix))
 }
 
+/// The queue of a shovel has the messages of an exchange that its creator may read. The broker has chosen its name,
+/// which a pattern can match by chance. So only a right for every name opens it.
+pub(super) fn is_shovel_queue(resource: Resource<'_>) -> bool {
+    matches!(resource, Resource::Queue(name) if name.starts_with(SHOVEL_PREFIX))
+}
+
+impl StoredRights<'_> {
+    /// See [`is_shovel_queue`].
+    pub(super) fn opens_shovel_queues(&self, action: Action) -> bool {
+        self.permits_all(action, ".*") && !self.reads_only_some_keys()
+    }
+}
+
 impl Rights {
+    /// No backend is asked, because it could answer only for single names.
+    #[cold]
+    pub(super) fn opens_shovel_queues(&self, action: Action, cx: &Context<'_>) -> bool {
+        let user = self
+            .user()
+            .filter(|it| !matches!(it.rights(), RightsSource::Asked(_)));
+        self.is_unrestricted(cx)
+            || user.is_some_and(|it| {
+                StoredRights::of_user(cx.names, it.clone()).opens_shovel_queues(action)
+            })
+    }
+
     /// Whether the user may not read this queue of [another protocol's subscription](is_subscription_queue).
     pub(super) fn hides_queue(&self, name: &str, cx: &Context<'_>) -> bool {
         let is_subscriber = match MqttQueue::of(name) {
