@@ -14,6 +14,12 @@
 //! receipt, its [note](crate::workers::Unstored::HandedOff) names the hand-off. The next lead asks for that one before
 //! it delivers anything.
 //!
+//! If a receipt that a client awaits is late, the lead logs that receiver's messages, and answers after the commit. The
+//! next lead sends them again unless the receiver has them.
+//!
+//! A policy can give a queue a dead-letter target while it has hand-offs. The receiver then sends the record of each
+//! one that is rejected, expires or exceeds a length limit.
+//!
 //! Invariants:
 //! - The hand-offs of a queue are older than its logged messages, and are delivered first.
 //! - A publish is handed off to all of its queues, or to none.
@@ -21,14 +27,14 @@
 //! Caveats:
 //! - A queue that has a logged message takes hand-offs again only when it is empty. So an uninterrupted flow stays in
 //!   the log.
-//! - A dead-letter target or a length limit that a policy adds does not apply to earlier hand-offs. Operators cannot
-//!   browse one that waits.
+//! - A history that a policy adds does not keep earlier hand-offs.
 
 use std::sync::Arc;
 
 use crate::command_batch::MessageHead;
 use crate::event::{CommandAnswer, Event};
 use crate::id::{ConsumerId, Index, Millis, Position, QueueId, ReactorId, SessionId, Token};
+use crate::record::DeathReason;
 
 /// From machine version 6 on. None is answered.
 #[derive(Clone, PartialEq, Debug)]
@@ -37,8 +43,12 @@ pub enum HandOffCommand {
     Receipt(u64),
     /// A slice of a receiver's table. It must precede all repetitions.
     Restore(HandOffTable),
+    /// Asks for the logged ones that the receiver lacks. It must follow its table, and precede all repetitions.
+    Resend,
     /// It must precede [`Resume`](crate::workers::WorkerCommand::Resume).
     Repeat(RepeatedHandOff),
+    /// It may be repeated to the next lead, until a barrier behind it is answered.
+    DeadLetter(DeadHandOff),
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -60,8 +70,8 @@ pub enum HandOffEvent {
         /// The token of a get, and the number of messages that are still ready.
         get: Option<(Token, u64)>,
     },
-    /// For the receiver: these copies have expired or are purged.
-    Dropped(QueueId, Vec<Position>),
+    /// For the receiver: these copies have left their queue. Purged ones have no reason.
+    Dropped(QueueId, Vec<(Position, Option<DeathReason>)>),
     /// For the receiver: the queue is deleted.
     Deleted(QueueId),
     /// For the publisher: this publish is not stored, although later ones will be committed.
@@ -99,6 +109,25 @@ pub struct HandOffHolder {
     pub ack_timeout_ms: Option<u64>,
 }
 
+/// A message on its way to one receiver.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SentHandOff {
+    pub origin: HandOffOrigin,
+    pub record: Arc<[u8]>,
+    /// At least one. None is delivered yet.
+    pub copies: Vec<HandOffCopy>,
+}
+
+/// A copy that has left a queue with a dead-letter target.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeadHandOff {
+    /// Ascending for each receiver, from 1. The log has the last one of each queue.
+    pub number: u64,
+    pub queue: QueueId,
+    pub reason: DeathReason,
+    pub record: Arc<[u8]>,
+}
+
 /// What a receiver has from earlier leads.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HandOffTable {
@@ -124,6 +153,13 @@ impl Position {
 
     pub fn is_handed_off(self) -> bool {
         self > Position::BEFORE_HAND_OFFS
+    }
+}
+
+impl SentHandOff {
+    /// That of its first copy. A receiver that has seen this position or a higher one has got the message.
+    pub fn position(&self) -> Position {
+        self.copies[0].position
     }
 }
 

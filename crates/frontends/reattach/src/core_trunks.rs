@@ -407,6 +407,9 @@ impl CoreTrunks {
         }
         if rest == 0 {
             self.stage = LeadStage::Resuming;
+            for worker in self.trunks.values().filter_map(|it| it.worker) {
+                push_hand_off(batch, worker, HandOffCommand::Resend);
+            }
             for (worker, repeated) in std::mem::take(&mut self.repeated) {
                 push_hand_off(batch, worker, HandOffCommand::Repeat(repeated));
             }

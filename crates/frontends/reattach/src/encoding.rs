@@ -13,13 +13,15 @@ use broker::drops::DropReason;
 use broker::event::{CommandAnswer, Delivery, Event, QueueStatus};
 use broker::filter::{FilterLimits, Predicate};
 use broker::hand_off::{
-    HandOffCommand, HandOffCopy, HandOffEvent, HandOffHolder, HandOffOrigin, HandOffTable,
+    DeadHandOff, HandOffCommand, HandOffCopy, HandOffEvent, HandOffHolder, HandOffOrigin,
+    HandOffTable,
 };
 use broker::id::{
     AddressId, BindingId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId,
     Position, QueueId, ReactorId, SessionId, ShardId, Token,
 };
 use broker::message_group::InMessageGroup;
+use broker::record::DeathReason;
 use broker::refusal::{DeclaredField, Refusal, ResourceKind};
 use broker::shard_state::ReleaseCounts;
 use broker::topology::{
@@ -79,6 +81,7 @@ fn put_fact(out: &mut Vec<u8>, fact: TopologyFact) {
 
 wire_structs! {
     ConsumerOptions { ack_mode, exclusivity, priority, filter, credit, ack_timeout_ms, start }
+    DeadHandOff { number, queue, reason, record }
     DeadLetter { address, key, persistent_only, create_queue }
     DeleteCondition { if_unused, if_empty }
     Delivery { session, consumer, queue, position, message, packed_at, redelivered, counts, in_message_group }
@@ -129,6 +132,12 @@ wire_enums! {
     }
     HandOffCommand {
         1 => Receipt(count),
+        2 => DeadLetter(dead),
+    }
+    DeathReason {
+        1 => Rejected,
+        2 => Expired,
+        3 => Overflow,
     }
     SeriesStep {
         1 => Change(change),

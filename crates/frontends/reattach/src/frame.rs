@@ -19,11 +19,11 @@
 use std::borrow::Cow;
 
 use broker::bytes::{ByteReader, Undecodable};
-use broker::command_batch::{ConsumerOptions, PortableCommand};
+use broker::command_batch::{Command, ConsumerOptions, PortableCommand};
 use broker::event::Event;
-use broker::hand_off::HandOffTable;
+use broker::hand_off::{DeadHandOff, HandOffCommand, HandOffTable};
 use broker::id::{ConsumerId, Index, MessageRef, QueueId, ReactorId, SessionId};
-use broker::workers::{HeldDeliveries, PublishNotes};
+use broker::workers::{HeldDeliveries, PublishNotes, WorkerCommand};
 
 use crate::clients::{ClientOrder, ClientReport};
 use crate::topology::{TopologyNews, TopologyRequest, UrgentNews};
@@ -241,12 +241,22 @@ impl<'a> ToWorker<'a> {
     }
 }
 
+pub(crate) fn dead_hand_off(command: &Command) -> Option<&DeadHandOff> {
+    match command {
+        Command::Worker(command) => match &**command {
+            WorkerCommand::HandOff(HandOffCommand::DeadLetter(dead)) => Some(dead),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
 pub(crate) fn record_bytes(command: &PortableCommand<'_>) -> usize {
     match command {
         PortableCommand::Publish {
             logged, volatile, ..
         } => (logged.iter().chain(volatile).map(|it| it.record.len())).sum(),
-        PortableCommand::Other(_) => 0,
+        PortableCommand::Other(command) => dead_hand_off(command).map_or(0, |it| it.record.len()),
     }
 }
 

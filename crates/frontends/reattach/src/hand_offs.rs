@@ -1,18 +1,24 @@
 //! The [hand-offs](broker::hand_off) that a worker has received. It keeps their records, and turns the lead's events
 //! into ordinary deliveries. A copy is dropped when its settlement is sent: no later lead can know of it otherwise.
+//!
+//! If a policy has given its queue a dead-letter target, the record of a copy that dies goes back to the lead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::command_batch::{Command, DeliveryOutcome, Positions};
+use broker::command_batch::{Command, DeliveryOutcome, PortableCommand, Positions};
 use broker::event::{Delivery, Event};
-use broker::hand_off::{HandOffCommand, HandOffCopy, HandOffEvent, HandOffOrigin, HandOffTable};
+use broker::hand_off::{
+    DeadHandOff, HandOffCommand, HandOffCopy, HandOffEvent, HandOffOrigin, HandOffTable,
+};
 use broker::id::{
     ConsumerId, Index, MessageRef, Position, QueueId, ReactorId, SessionId, ShardId, Token,
 };
 use broker::message_group::InMessageGroup;
+use broker::record::DeathReason;
 use broker::shard_state::ReleaseCounts;
+use broker::topology::Topology;
 use broker::workers::WorkerCommand;
 
 use crate::frame::ToCore;
@@ -37,6 +43,7 @@ pub(crate) struct HandOffStore {
     delivered: Vec<(MessageRef, Arc<[u8]>)>,
     /// The commands that are being sent have effect only with a commit.
     is_in_transaction: bool,
+    last_dead_letter: u64,
 }
 
 /// The messages of this lead without a receipt.
@@ -54,7 +61,7 @@ impl HandOffStore {
         &mut self,
         session: SessionId,
         event: &HandOffEvent,
-        journal: &mut Journal,
+        (journal, topology): (&mut Journal, &Topology),
     ) -> Option<Event> {
         match *event {
             HandOffEvent::Message {
@@ -78,7 +85,14 @@ impl HandOffStore {
                 consumer,
                 get,
             } => return self.deliver((session, consumer), copy, get),
-            HandOffEvent::Dropped(queue, ref positions) => self.settled(queue, positions),
+            HandOffEvent::Dropped(queue, ref dropped) => {
+                for &(position, reason) in dropped {
+                    if let Some(reason) = reason {
+                        self.dead_letter(session, (queue, position), reason, journal, topology);
+                    }
+                    self.copies.remove(&(queue, position));
+                }
+            }
             HandOffEvent::Deleted(queue) => {
                 let own = (queue, Position(0))..=(queue, Position(u64::MAX));
                 self.copies.extract_if(own, |_, _| true).for_each(drop);
@@ -87,6 +101,58 @@ impl HandOffStore {
             HandOffEvent::Received(number) => return journal.received(number),
         }
         None
+    }
+
+    /// Must precede the addition of each command of a front end to the journal.
+    pub fn submitted(
+        &mut self,
+        session: SessionId,
+        command: &Command,
+        journal: &mut Journal,
+        topology: &Topology,
+    ) {
+        if let Command::Settle {
+            queue,
+            positions,
+            outcome: DeliveryOutcome::Reject { .. },
+        } = command
+        {
+            for position in positions.as_slice().iter().filter(|it| it.is_handed_off()) {
+                let place = (*queue, *position);
+                self.dead_letter(session, place, DeathReason::Rejected, journal, topology);
+            }
+        }
+    }
+
+    /// Does nothing unless the queue has a target. The worker's own session sends all of them, in their order.
+    fn dead_letter(
+        &mut self,
+        session: SessionId,
+        place @ (queue, _): (QueueId, Position),
+        reason: DeathReason,
+        journal: &mut Journal,
+        topology: &Topology,
+    ) {
+        let options = topology
+            .queue_by_id(queue)
+            .map(|it| it.spec.effective_options());
+        let kept = (self.copies.get(&place))
+            .filter(|_| options.is_some_and(|it| it.dead_letter.is_some()));
+        let (Some((_, record)), Some(worker)) = (kept, session.worker()) else {
+            return;
+        };
+        self.last_dead_letter += 1;
+        let dead = HandOffCommand::DeadLetter(DeadHandOff {
+            number: self.last_dead_letter,
+            queue,
+            reason,
+            record: Arc::clone(record),
+        });
+        let command = PortableCommand::Other(WorkerCommand::HandOff(dead).into());
+        journal.add(SessionId::new(0, worker, 0), command);
+        if !journal.is_adding_transaction() {
+            self.copies.remove(&place);
+        }
     }
 
     fn note_received(&mut self, origin: HandOffOrigin, answered: u64) {

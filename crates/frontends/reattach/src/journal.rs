@@ -5,7 +5,7 @@
 //! | publish with a copy for the log | it is committed, or its client knows of its refusal | is answered from the notes, or sent again |
 //! | publish that is [handed off](broker::hand_off) | its receivers have it | is sent again, first if the notes name it |
 //! | other publish | it is answered | counts as stored: its queues have ended |
-//! | acknowledgement, rejection, dismissal | a barrier behind it is answered | is repeated |
+//! | acknowledgement, rejection, dismissal, dead letter | a barrier behind it is answered | is repeated |
 //! | commit, purge, deletion | it is answered | leaves its session in doubt |
 //! | other command with an answer | it is answered | is repeated |
 //! | requeue, credit, part of a transaction | it is sent | is in the table of sessions, or is over |
@@ -19,7 +19,7 @@ use broker::refusal::Refusal;
 use broker::topology::{QueueSpec, Topology, TopologyChange};
 use broker::workers::{PublishNotes, Unstored};
 
-use crate::frame::{ToCore, record_bytes};
+use crate::frame::{ToCore, dead_hand_off, record_bytes};
 use crate::sessions::SessionTable;
 
 pub(crate) type OwnedCommand = PortableCommand<'static>;
@@ -191,6 +191,10 @@ impl Journal {
         });
     }
 
+    pub fn is_adding_transaction(&self) -> bool {
+        self.is_adding_transaction
+    }
+
     /// Takes the unsent commands for one frame. Its publishes have consecutive numbers, so it ends before a gap that
     /// answered ones have left. Each command must then be [sent](Journal::sent).
     pub fn next_commands(&mut self) -> NextCommands {
@@ -270,7 +274,10 @@ impl Journal {
             // No lead learns of these hand-offs again.
             (PortableCommand::Other(Command::Settle { positions, .. }), None)
                 if positions.as_slice().iter().all(|it| it.is_handed_off()) => {}
-            (PortableCommand::Other(Command::Settle { .. } | Command::Dismiss), None) => {
+            (PortableCommand::Other(other), None)
+                if matches!(other, Command::Settle { .. } | Command::Dismiss)
+                    || dead_hand_off(other).is_some() =>
+            {
                 let entry = Entry::new(session, command, self.order);
                 return self.settlements.push_back(entry);
             }

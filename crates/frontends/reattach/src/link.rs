@@ -290,6 +290,10 @@ impl WorkerLink {
             if gives_up && self.is_stopping {
                 (self.journal).add(session, PortableCommand::Other(Command::Dismiss));
             }
+            if let PortableCommand::Other(command) = &command {
+                let topology = &self.topology.copy.topology;
+                (self.hand_offs).submitted(session, command, &mut self.journal, topology);
+            }
             self.journal.add(session, command);
         }
     }
@@ -440,7 +444,8 @@ impl WorkerLink {
     /// Returns whether the front end gets it.
     fn take_event(&mut self, event: &mut Event, step: Step) -> bool {
         if let Some((session, news)) = event.session().zip(HandOffEvent::of(event)) {
-            match self.hand_offs.take_event(session, news, &mut self.journal) {
+            let context = (&mut self.journal, &self.topology.copy.topology);
+            match self.hand_offs.take_event(session, news, context) {
                 Some(ordinary) => *event = ordinary,
                 None => return false,
             }

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use super::consumer_list::ConsumerRank;
 use super::lease_ages::LeaseGeneration;
 use super::serve::{has_turn, is_served};
-use super::{Dispatch, QueueDispatch};
+use super::{Dispatch, MessageTotals, QueueDispatch};
 use crate::command_batch::{AckMode, DeliveryOutcome};
 use crate::counters::QueueSizes;
 use crate::drops::DropReason;
 use crate::event::{Effects, Event};
 use crate::hand_off::{HandOffCopy, HandOffEvent, HandOffHolder};
 use crate::id::{ConsumerId, Index, Millis, Position, QueueId, ReactorId, SessionId};
+use crate::record::DeathReason;
 use crate::shard_state::{QueueState, ShardState};
 use crate::work::cost;
 
@@ -36,9 +37,10 @@ pub(super) struct QueueHandOffs {
     /// The last log entry that may have a message from a worker.
     logged_until: Index,
     waiting: BTreeMap<Position, HandOffCopy>,
+    pub waiting_totals: MessageTotals,
     leased: BTreeMap<Position, LeasedCopy>,
     /// The receiver must be told of these.
-    dropped: Vec<Position>,
+    dropped: Vec<(Position, Option<DeathReason>)>,
     /// The queue has had a hand-off, so its receiver knows of them.
     is_used: bool,
     bytes: u64,
@@ -61,6 +63,17 @@ impl HandOffTotals {
 }
 
 impl QueueHandOffs {
+    fn push_waiting(&mut self, copy: HandOffCopy) {
+        self.waiting_totals.add(copy.body_bytes);
+        self.waiting.insert(copy.position, copy);
+    }
+
+    fn pop_waiting(&mut self) -> Option<HandOffCopy> {
+        let (_, copy) = self.waiting.pop_first()?;
+        self.waiting_totals.remove(copy.body_bytes);
+        Some(copy)
+    }
+
     pub fn has_lease(&self, position: Position, lease: u32) -> bool {
         (self.leased.get(&position)).is_some_and(|it| it.lease == lease)
     }
@@ -89,6 +102,7 @@ impl QueueDispatch {
                 receiver: owner.worker().expect("only a worker receives hand-offs"),
                 logged_until: Index(0),
                 waiting: BTreeMap::new(),
+                waiting_totals: MessageTotals::default(),
                 leased: BTreeMap::new(),
                 dropped: Vec::new(),
                 is_used: false,
@@ -100,8 +114,7 @@ impl QueueDispatch {
     /// Leases a copy to its holder, or lets it wait.
     fn place(&mut self, owner: SessionId, copy: HandOffCopy, now: Millis) {
         let Some(holder) = copy.holder else {
-            self.hand_offs_of(owner).waiting.insert(copy.position, copy);
-            return;
+            return self.hand_offs_of(owner).push_waiting(copy);
         };
         let lease = holder.ack_timeout_ms.map_or(0, |timeout_ms| {
             let deadlines = self.ack_deadlines.get_or_insert_default();
@@ -238,9 +251,12 @@ impl Dispatch {
             return;
         };
         let earlier_events = effects.events.len();
-        while self.expire_hand_offs(queue, owner, now) {
+        while self.expire_hand_offs(queue, known, now) {
             let Some(event) = self.deliver_hand_off(queue, owner, known, now) else {
-                self.notify_of_hand_offs(queue, owner, effects);
+                self.drop_excess_hand_offs(queue, known, now);
+                if queue.waiting_hand_offs() > 0 {
+                    self.notify_of_hand_offs(queue, owner, effects);
+                }
                 break;
             };
             effects.events.push(event.for_session(owner));
@@ -257,18 +273,47 @@ impl Dispatch {
     fn expire_hand_offs(
         &mut self,
         queue: &mut QueueDispatch,
-        owner: SessionId,
+        known: &QueueState,
         now: Millis,
     ) -> bool {
         while queue.hand_off_expiry().is_some_and(|at| at <= now) {
-            let own = queue.hand_offs_of(owner);
-            let (position, copy) = own.waiting.pop_first().expect("it has expired");
-            own.dropped.push(position);
-            self.hand_offs.release(own, &copy);
             queue.counters.expired += 1;
-            self.drops.count(DropReason::Expired, 1);
+            self.drop_hand_off(queue, known, DeathReason::Expired);
         }
         queue.waiting_hand_offs() > 0
+    }
+
+    /// For a length limit that a policy has added. Hand-offs are the oldest messages, so they are dropped first.
+    fn drop_excess_hand_offs(
+        &mut self,
+        queue: &mut QueueDispatch,
+        known: &QueueState,
+        now: Millis,
+    ) {
+        let Some(limits) = known.length_limits().filter(|it| !it.refuses()) else {
+            return;
+        };
+        while queue.waiting_hand_offs() > 0 && limits.is_exceeded_by(queue.ready_totals(known)) {
+            queue.counters.dropped += 1;
+            queue.overflowed(now);
+            self.drop_hand_off(queue, known, DeathReason::Overflow);
+        }
+    }
+
+    /// Removes the first waiting one. If the queue has a dead-letter target, the receiver answers with the record.
+    fn drop_hand_off(
+        &mut self,
+        queue: &mut QueueDispatch,
+        known: &QueueState,
+        reason: DeathReason,
+    ) {
+        let own = queue.hand_offs.as_mut().expect("one waits");
+        let copy = own.pop_waiting().expect("one waits");
+        own.dropped.push((copy.position, Some(reason)));
+        self.hand_offs.release(own, &copy);
+        if !known.has_dead_letter() {
+            self.drops.count(reason.into(), 1);
+        }
     }
 
     /// Gives the first waiting one to a get, or else to a consumer.
@@ -296,7 +341,7 @@ impl Dispatch {
             }
         };
         let own = queue.hand_offs_of(owner);
-        let (_, mut copy) = own.waiting.pop_first().expect("one waits");
+        let mut copy = own.pop_waiting().expect("one waits");
         if mode == AckMode::Auto {
             self.hand_offs.release(own, &copy);
             queue.counters.deliveries.acknowledged += 1;
@@ -372,7 +417,7 @@ impl Dispatch {
             if outcome.requeues() {
                 copy.holder = None;
                 copy.is_redelivered |= *outcome != DeliveryOutcome::ReleaseUntouched;
-                own.waiting.insert(*position, copy);
+                own.push_waiting(copy);
                 continue;
             }
             self.hand_offs.release(own, &copy);
@@ -380,12 +425,22 @@ impl Dispatch {
                 queue.counters.deliveries.acknowledged += 1;
             } else {
                 queue.counters.rejected += 1;
-                self.drops.count(DropReason::Rejected, 1);
+                if !shard_state
+                    .queue(id)
+                    .is_some_and(QueueState::has_dead_letter)
+                {
+                    self.drops.count(DropReason::Rejected, 1);
+                }
             }
         }
         if !own.waiting.is_empty() || queue.consumers.has_successor() {
             self.mark_dirty(id, shard_state);
         }
+    }
+
+    /// The serial number for the removal of a hand-off whose receiver has sent its record.
+    pub(crate) fn begin_removal(&mut self) -> u64 {
+        self.pending_facts.next_serial()
     }
 
     /// Returns the number of the removed ones.
@@ -397,8 +452,8 @@ impl Dispatch {
             return 0;
         };
         let purged = own.waiting.len() as u64;
-        for (position, copy) in std::mem::take(&mut own.waiting) {
-            own.dropped.push(position);
+        while let Some(copy) = own.pop_waiting() {
+            own.dropped.push((copy.position, None));
             self.hand_offs.release(own, &copy);
         }
         queue.counters.dropped += purged;

@@ -67,7 +67,7 @@ impl LengthLimits {
         limits
     }
 
-    fn is_exceeded_by(&self, totals: MessageTotals) -> bool {
+    pub(super) fn is_exceeded_by(&self, totals: MessageTotals) -> bool {
         self.messages_max.is_some_and(|max| totals.messages > max)
             || self
                 .body_bytes_max
@@ -303,12 +303,13 @@ impl Dispatch {
 }
 
 impl QueueDispatch {
-    fn ready_totals(&mut self, known: &QueueState) -> MessageTotals {
+    pub(super) fn ready_totals(&mut self, known: &QueueState) -> MessageTotals {
         let body_bytes = self.ready_bytes.as_mut().map(|bytes| bytes.total(known));
-        MessageTotals {
+        let stored = MessageTotals {
             messages: self.ready(known),
             body_bytes: body_bytes.unwrap_or(0),
-        }
+        };
+        (self.hand_offs.as_ref()).map_or(stored, |it| stored.plus(it.waiting_totals))
     }
 
     /// The messages that consumers hold.

@@ -114,7 +114,7 @@ impl PendingFacts {
         .join(&mut self.facts);
     }
 
-    fn next_serial(&mut self) -> u64 {
+    pub fn next_serial(&mut self) -> u64 {
         self.last_serial += 1;
         self.undecided.insert(self.last_serial);
         self.last_serial

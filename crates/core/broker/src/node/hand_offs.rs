@@ -1,13 +1,16 @@
-//! Decides which publishes of workers are [handed off](crate::hand_off), and follows each until it is received.
+//! Decides which publishes of workers are [handed off](crate::hand_off), and answers their publishers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::batch_context::BatchContext;
+use super::receipts::unreceived_bytes;
 use super::{MACHINE_VERSION_SIXTH, Node};
 use crate::command_batch::{BatchSlot, Destination, Destinations, MessageHead};
 use crate::event::{Effects, Records};
-use crate::hand_off::{HandOffCommand, HandOffCopy, HandOffEvent, HandOffOrigin, HandOffTable};
+use crate::hand_off::{
+    HandOffCommand, HandOffCopy, HandOffEvent, HandOffOrigin, HandOffTable, SentHandOff,
+};
 use crate::id::{Index, MessageRef, Millis, QueueId, ReactorId, SessionId, ShardId};
 use crate::index_entry::EntryFlags;
 use crate::record::Record;
@@ -16,15 +19,12 @@ use crate::topology::{QueueOptions, QueueSpec, QueueType};
 use crate::work::cost;
 use crate::workers::{PublishNumbers, Unstored};
 
-/// At most this much is on its way to a receiver. So a silent one holds little of the publishers' journals.
+/// At most this much is on its way to a receiver. So a silent one holds little memory of the lead and the publishers.
 const UNRECEIVED_BYTES_MAX: u64 = 2 << 20;
-/// What a message counts without its record.
-const MESSAGE_BYTES: u64 = 128;
 
 #[derive(Default)]
 pub(super) struct HandOffProgress {
     publishers: BTreeMap<ReactorId, Publisher>,
-    receivers: BTreeMap<ReactorId, Receiver>,
     /// The exclusive queues for which the current batch has logged messages.
     logged: Vec<OwnedQueue>,
 }
@@ -37,13 +37,6 @@ struct Publisher {
     noted: u64,
     /// By number: the receivers that have the publish from an earlier lead.
     received: BTreeMap<u64, Vec<ReactorId>>,
-}
-
-#[derive(Default)]
-struct Receiver {
-    /// Oldest first, with their sizes.
-    unreceived: VecDeque<(HandOffOrigin, u64)>,
-    bytes: u64,
 }
 
 type OwnedQueue = (QueueId, SessionId);
@@ -192,8 +185,9 @@ impl Node {
         // The receivers of a silent member must not fill the publishers' transit.
         let unreceived_max = UNRECEIVED_BYTES_MAX.min(bytes_max / 4);
         let has_room = |(receiver, own): (&ReactorId, &Vec<OwnedQueue>)| {
-            let known = self.workers.hand_offs.receivers.get(receiver);
-            known.map_or(0, |it| it.bytes) + u64::from(head.size) <= unreceived_max
+            let known = self.workers.receivers.get(receiver);
+            let bytes = unreceived_bytes(head.size as usize, own.len());
+            known.map_or(0, |it| it.bytes) + bytes <= unreceived_max
                 && (self.shards[ShardId::LOG].dispatch).has_room_at(
                     *receiver,
                     (own.len(), head.size),
@@ -232,20 +226,23 @@ impl Node {
         let publisher = publishers.entry(origin.worker).or_default();
         publisher.open.insert(origin.number, queues.len());
         for (id, own) in queues {
-            let bytes = u64::from(hand_off.head.size) + MESSAGE_BYTES;
-            let receiver = self.workers.hand_offs.receivers.entry(id).or_default();
-            receiver.unreceived.push_back((origin, bytes));
-            receiver.bytes += bytes;
             let copies = own.into_iter();
             let copies = copies.map(|it| self.add_copy(it, hand_off.head, now));
+            let sent = SentHandOff {
+                origin,
+                record: Arc::clone(&hand_off.record),
+                copies: copies.collect(),
+            };
             let message = HandOffEvent::Message {
                 origin,
                 answered: hand_off.answered,
                 is_awaited: hand_off.is_awaited,
                 record: Arc::clone(&hand_off.record),
-                copies: copies.collect(),
+                copies: sent.copies.clone(),
             };
             effects.events.push(message.for_worker(id));
+            let receiver = self.workers.receivers.entry(id).or_default();
+            receiver.push(sent, hand_off.is_awaited, now);
         }
     }
 
@@ -321,6 +318,8 @@ impl Node {
         match command {
             HandOffCommand::Receipt(count) => self.take_receipts(worker, count, context.effects),
             HandOffCommand::Restore(table) => self.restore_hand_offs(worker, table, context),
+            HandOffCommand::Resend => self.resend_late_hand_offs(worker, context),
+            HandOffCommand::DeadLetter(dead) => self.take_dead_hand_off(worker, dead, context),
             HandOffCommand::Repeat(mut repeated) => {
                 let (number, destinations) = (repeated.number, &mut repeated.head.destinations);
                 self.remove_received((worker, number), destinations);
@@ -350,25 +349,17 @@ impl Node {
         }
     }
 
-    fn take_receipts(&mut self, receiver: ReactorId, count: u64, effects: &mut Effects) {
-        let registered = &self.shards[ShardId::LOG].state.workers.registered;
-        let progress = &mut self.workers.hand_offs;
-        let Some(receiver) = progress.receivers.get_mut(&receiver) else {
-            return;
-        };
-        let count = count.min(receiver.unreceived.len() as u64);
-        for (origin, bytes) in receiver.unreceived.drain(..count as usize) {
-            receiver.bytes -= bytes;
-            if registered.get(&origin.worker).map(|it| it.since) == Some(origin.since)
-                && let Some(publisher) = progress.publishers.get_mut(&origin.worker)
-                && let Some(missing) = publisher.open.get_mut(&origin.number)
-            {
-                *missing -= 1;
-                if *missing == 0 {
-                    publisher.open.remove(&origin.number);
-                    let received = HandOffEvent::Received(origin.number);
-                    effects.events.push(received.for_worker(origin.worker));
-                }
+    /// One more receiver has a publish, or will get it from the log.
+    pub(super) fn count_receipt(&mut self, origin: HandOffOrigin, effects: &mut Effects) {
+        if self.is_registered(origin)
+            && let Some(publisher) = self.workers.hand_offs.publishers.get_mut(&origin.worker)
+            && let Some(missing) = publisher.open.get_mut(&origin.number)
+        {
+            *missing -= 1;
+            if *missing == 0 {
+                publisher.open.remove(&origin.number);
+                let received = HandOffEvent::Received(origin.number);
+                effects.events.push(received.for_worker(origin.worker));
             }
         }
     }
@@ -381,6 +372,8 @@ impl Node {
     ) {
         let log = &mut self.shards[ShardId::LOG];
         log.dispatch.skip_hand_off_positions(table.last_position);
+        let known = self.workers.receivers.entry(receiver).or_default();
+        known.last_position = table.last_position;
         for copy in table.copies {
             let owner = (self.planned.queue_by_id(copy.queue)).and_then(|it| it.spec.owner);
             match owner.filter(|it| it.worker() == Some(receiver)) {
@@ -394,12 +387,16 @@ impl Node {
             }
         }
         for origin in table.received {
-            let known = log.state.workers.registered.get(&origin.worker);
-            if known.is_some_and(|it| it.since == origin.since && !it.is_ended) {
-                let publishers = &mut self.workers.hand_offs.publishers;
-                let received = &mut publishers.entry(origin.worker).or_default().received;
-                received.entry(origin.number).or_default().push(receiver);
-            }
+            self.note_received(origin, receiver);
+        }
+    }
+
+    /// If its publisher repeats it, this receiver does not get it again.
+    pub(super) fn note_received(&mut self, origin: HandOffOrigin, receiver: ReactorId) {
+        if self.is_registered(origin) && !self.workers.ending.contains(&origin.worker) {
+            let publishers = &mut self.workers.hand_offs.publishers;
+            let received = &mut publishers.entry(origin.worker).or_default().received;
+            received.entry(origin.number).or_default().push(receiver);
         }
     }
 
@@ -407,6 +404,6 @@ impl Node {
     pub(super) fn end_hand_offs_of(&mut self, worker: ReactorId, effects: &mut Effects) {
         self.workers.hand_offs.publishers.remove(&worker);
         self.take_receipts(worker, u64::MAX, effects);
-        self.workers.hand_offs.receivers.remove(&worker);
+        self.workers.receivers.remove(&worker);
     }
 }

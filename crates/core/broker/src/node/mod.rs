@@ -38,6 +38,7 @@ mod checkpoint;
 mod commits;
 mod created_objects;
 mod created_queues;
+mod dead_hand_offs;
 mod dead_letters;
 mod deduplication;
 mod deferred_work;
@@ -88,6 +89,7 @@ mod queues;
 mod rations;
 mod reading;
 mod recalls;
+mod receipts;
 mod recording;
 mod removal_reports;
 mod reports;
@@ -453,6 +455,9 @@ impl Node {
         self.take_removals();
         self.copy_histories(now, records, effects);
         self.run_retained_jobs(now, records, effects);
+        if !self.workers.receivers.is_empty() {
+            self.log_late_hand_offs(now);
+        }
         self.retry_undelivered(now);
         self.prefer_held_removals();
         self.process_removals(now, records, effects);
@@ -547,7 +552,7 @@ impl Node {
                 Fact::QueueHistory(fact) => self.page_cache.kept(fact),
                 Fact::Recalled(mark) => self.recall_progress.decided.remove(*mark),
                 Fact::Decided { transaction, .. } => self.branches.applied(*transaction),
-                Fact::Worker(fact) => self.worker_fact_applied(fact, pending.index),
+                Fact::Worker(fact) => self.worker_fact_applied(fact, pending.index, effects),
                 Fact::Settled { .. }
                 | Fact::Returned { .. }
                 | Fact::Annotated { .. }
@@ -640,6 +645,7 @@ impl Node {
             self.histories.deadline(),
             self.storage_limits.deadline(),
             self.survey_deadline(),
+            self.receipt_deadline(),
         ];
         shards.chain(others).flatten().min()
     }

@@ -106,7 +106,9 @@ impl Node {
     ) {
         let mut pending = std::mem::take(&mut self.pending_removals);
         let next = pending.next_ahead().filter(|removal| {
-            records.record(removal.message).is_none() && self.needs_record(removal)
+            !removal.position.is_handed_off()
+                && records.record(removal.message).is_none()
+                && self.needs_record(removal)
         });
         let missing: Vec<MessageRef> = next.map(|removal| removal.message).collect();
         self.pending_removals = pending;

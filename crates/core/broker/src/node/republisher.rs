@@ -308,6 +308,10 @@ impl Node {
                 self.pending_removals.put_back(removal, false);
                 break;
             }
+            if removal.position.is_handed_off() {
+                self.dead_letter_hand_off(&removal, now, records);
+                continue;
+            }
             if self.recorder.is_on() {
                 self.record_removal(&removal);
             }
@@ -375,7 +379,7 @@ impl Node {
     }
 
     /// The dead-letter target of a removed message; `None` if its queue was deleted.
-    fn dead_letter_of<'a>(&'a self, removal: &'a Removal) -> Option<&'a DeadLetter> {
+    pub(super) fn dead_letter_of<'a>(&'a self, removal: &'a Removal) -> Option<&'a DeadLetter> {
         match &removal.reason {
             RemovalReason::DeadLettered {
                 reason, fallback, ..

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::batch_context::BatchContext;
 use super::hand_offs::HandOffProgress;
+use super::receipts::Receivers;
 use super::{MACHINE_VERSION_SIXTH, Node};
-use crate::event::{CommandAnswer, Event};
+use crate::event::{CommandAnswer, Effects, Event};
+use crate::hand_off::DeadHandOff;
 use crate::id::{ConsumerId, Index, QueueId, ReactorId, SessionId, ShardId, Token};
-use crate::shard_state::WorkerFact;
+use crate::shard_state::{HandOffFact, WorkerFact};
 use crate::topology::TopologyChange;
 use crate::workers::{RegisteredWorker, WorkerCommand};
 
@@ -19,6 +21,11 @@ pub(super) struct WorkerProgress {
     /// Their end is decided, and their removal is not.
     pub ending: BTreeSet<ReactorId>,
     pub hand_offs: HandOffProgress,
+    pub receivers: Receivers,
+    /// By the serial numbers of their removals.
+    pub dead_hand_offs: BTreeMap<u64, DeadHandOff>,
+    /// The last entry of earlier leads.
+    inherited: Index,
     /// Other clients must wait until this entry is applied.
     resumed_at: Index,
 }
@@ -29,7 +36,7 @@ pub(super) enum WorkerJob {
     Remove(ReactorId),
     Resume {
         answer: Option<(SessionId, Token)>,
-        /// The auto-delete queues that have had a consumer.
+        /// The auto-delete queues that end unless they have a consumer.
         unchecked: Vec<QueueId>,
     },
     Barrier(SessionId, Token),
@@ -55,6 +62,7 @@ impl Node {
         }
         log.dispatch.is_suspended = admits;
         self.workers.resumed_at = Index(u64::MAX);
+        self.workers.inherited = log.state.applied();
         for (id, queue) in &log.state.workers.temporary {
             self.temporary_targets.restore(*id, queue.since);
         }
@@ -121,10 +129,18 @@ impl Node {
     }
 
     #[cold]
-    pub(super) fn worker_fact_applied(&mut self, fact: &WorkerFact, index: Option<Index>) {
+    pub(super) fn worker_fact_applied(
+        &mut self,
+        fact: &WorkerFact,
+        index: Option<Index>,
+        effects: &mut Effects,
+    ) {
         match (fact, index) {
             (WorkerFact::LeadBegan, Some(index)) => self.watch_change(index, None),
             (WorkerFact::Ended(worker), _) => self.end_sessions_at(*worker),
+            (WorkerFact::HandOff(HandOffFact::Late(receiver, late)), _) => {
+                self.late_hand_off_committed(*receiver, late, effects);
+            }
             _ => {}
         }
     }
@@ -143,9 +159,14 @@ impl Node {
 
     fn begin_resuming(&mut self, answer: Option<(SessionId, Token)>, wanted: Vec<QueueId>) {
         let wanted = BTreeSet::from_iter(wanted);
+        // Without a worker of the last lead, no connection has outlasted it. For clients, that is a restart.
+        let is_restart = !self.workers().iter().any(|(id, it)| {
+            it.since <= self.workers.inherited && !it.is_ended && !self.workers.ending.contains(id)
+        });
         let temporary = self.shards[ShardId::LOG].state.workers.temporary.iter();
-        let consumed = temporary.filter(|(id, queue)| queue.is_consumed && !wanted.contains(id));
-        let unchecked = consumed.map(|(id, _)| *id).collect();
+        let ending =
+            temporary.filter(|(id, it)| is_restart || it.is_consumed && !wanted.contains(id));
+        let unchecked = ending.map(|(id, _)| *id).collect();
         self.defer_for_worker(WorkerJob::Resume { answer, unchecked });
     }
 

@@ -414,7 +414,7 @@ impl ShardState {
                 if let Some(queue) = self.queues.remove(id) {
                     self.expiring.remove(id);
                     self.streams.remove(id);
-                    self.workers.temporary.remove(id);
+                    self.workers.remove_queue(*id);
                     self.keys.configure(*id, None);
                     self.queue_bookmarks.remove_queue(*id);
                     self.configure_history(*id);

@@ -43,6 +43,7 @@ const STORE_TIMES: u8 = 17;
 const WORKERS: u8 = 18;
 /// From machine version 6 on.
 const RETRY_TIMES: u8 = 19;
+const HAND_OFFS: u8 = 20;
 
 impl RetainedSets {
     /// The last section.
@@ -243,6 +244,10 @@ impl ShardState {
             out.put_u8(RETRY_TIMES);
             self.encode_retry_times(out);
         }
+        if self.workers.hand_offs.len() > 0 {
+            out.put_u8(HAND_OFFS);
+            self.workers.encode_hand_offs(out);
+        }
     }
 
     fn encode_releases(&self, out: &mut Vec<u8>) {
@@ -399,6 +404,7 @@ impl ShardState {
                 }
                 WORKERS => state.workers = WorkerTable::decode(reader)?,
                 RETRY_TIMES => state.decode_retry_times(reader)?,
+                HAND_OFFS => state.workers.decode_hand_offs(reader)?,
                 RETAINED => state.retained = RetainedTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }

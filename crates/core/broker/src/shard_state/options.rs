@@ -122,6 +122,7 @@ pub(super) struct EnforcedOptions {
     priority_default: u8,
     is_single_active: bool,
     is_history: bool,
+    has_dead_letter: bool,
     return_rules: Option<Box<ReturnRules>>,
     /// `None` if the queue has no limits.
     length_limits: Option<Box<LengthLimits>>,
@@ -155,6 +156,7 @@ impl EnforcedOptions {
             priority_default: options.priority_default,
             is_single_active: options.single_active_consumer,
             is_history: spec.name.is_empty(),
+            has_dead_letter: options.dead_letter.is_some(),
             return_rules: ReturnRules::of(&options.returns).map(Box::new),
             length_limits: LengthLimits::of(options).map(Box::new),
             retention: None,
@@ -174,6 +176,10 @@ impl EnforcedOptions {
 impl QueueState {
     pub fn message_ttl_ms(&self) -> Option<u64> {
         self.options.message_ttl_ms
+    }
+
+    pub(crate) fn has_dead_letter(&self) -> bool {
+        self.options.has_dead_letter
     }
 
     pub fn has_priorities(&self) -> bool {

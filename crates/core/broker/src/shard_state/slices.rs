@@ -29,6 +29,9 @@ impl ShardState {
             self.workers.encode_registered(out);
             out.put_number(self.workers.temporary.len() as u64);
         }
+        if let count @ 1.. = self.workers.hand_offs.len() {
+            out.put_number(count as u64);
+        }
     }
 
     /// `ids` descend from the key on. They come from the topology, since the queues here have no order.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::Fact;
+use super::hand_offs::{HandOffFact, HandOffRecords};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{Index, QueueId, ReactorId};
 use crate::workers::{PublishNotes, RegisteredWorker, Unstored};
@@ -28,12 +30,21 @@ pub enum WorkerFact {
     Temporary(QueueId),
     /// Such a queue has had a consumer.
     Consumed(QueueId),
+    HandOff(HandOffFact),
+}
+
+impl From<HandOffFact> for Fact {
+    fn from(fact: HandOffFact) -> Fact {
+        WorkerFact::HandOff(fact).into()
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct WorkerTable {
     pub registered: BTreeMap<ReactorId, RegisteredWorker>,
     pub temporary: BTreeMap<QueueId, TemporaryQueue>,
+    /// It has a section of its own in a checkpoint.
+    pub hand_offs: HandOffRecords,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +57,11 @@ pub(crate) struct TemporaryQueue {
 impl WorkerTable {
     pub fn is_empty(&self) -> bool {
         self.registered.is_empty() && self.temporary.is_empty()
+    }
+
+    pub(super) fn remove_queue(&mut self, id: QueueId) {
+        self.temporary.remove(&id);
+        self.hand_offs.dead_letters.remove(&id);
     }
 
     pub(super) fn apply(&mut self, index: Index, fact: &WorkerFact) {
@@ -76,7 +92,11 @@ impl WorkerTable {
                 let known = self.registered.entry(*worker);
                 known.and_modify(|it| it.is_ended = true);
             }
-            WorkerFact::Removed(worker) => _ = self.registered.remove(worker),
+            WorkerFact::Removed(worker) => {
+                self.registered.remove(worker);
+                self.hand_offs.late.remove(worker);
+            }
+            WorkerFact::HandOff(fact) => self.apply_hand_off(fact),
             WorkerFact::Temporary(queue) => {
                 self.temporary.entry(*queue).or_insert(TemporaryQueue {
                     since: index,
@@ -114,7 +134,7 @@ impl WorkerTable {
     pub(super) fn decode(reader: &mut ByteReader<'_>) -> Result<WorkerTable, Undecodable> {
         let mut table = WorkerTable::default();
         for _ in 0..reader.count()? {
-            let id = worker(reader)?;
+            let id = decode_worker(reader)?;
             let worker = RegisteredWorker {
                 member: reader.number()?,
                 since: Index(reader.number()?),
@@ -145,6 +165,10 @@ impl WorkerFact {
             WorkerFact::Removed(worker) => (5, worker.number()),
             WorkerFact::Temporary(queue) => (6, queue.0),
             WorkerFact::Consumed(queue) => (7, queue.0),
+            WorkerFact::HandOff(fact) => {
+                out.put_u8(8);
+                return fact.encode(out);
+            }
         };
         out.put_u8(tag);
         out.put_number(subject);
@@ -163,18 +187,19 @@ impl WorkerFact {
         Ok(match reader.u8()? {
             1 => WorkerFact::LeadBegan,
             2 => WorkerFact::Registered {
-                worker: worker(reader)?,
+                worker: decode_worker(reader)?,
                 member: reader.number()?,
             },
             3 => WorkerFact::Executed {
-                worker: worker(reader)?,
+                worker: decode_worker(reader)?,
                 notes: PublishNotes::decode(reader)?,
                 answered: reader.number()?,
             },
-            4 => WorkerFact::Ended(worker(reader)?),
-            5 => WorkerFact::Removed(worker(reader)?),
+            4 => WorkerFact::Ended(decode_worker(reader)?),
+            5 => WorkerFact::Removed(decode_worker(reader)?),
             6 => WorkerFact::Temporary(QueueId::decode(reader)?),
             7 => WorkerFact::Consumed(QueueId::decode(reader)?),
+            8 => WorkerFact::HandOff(HandOffFact::decode(reader)?),
             _ => return Err(Undecodable("fact about a worker")),
         })
     }
@@ -208,6 +233,6 @@ impl PublishNotes {
     }
 }
 
-fn worker(reader: &mut ByteReader<'_>) -> Result<ReactorId, Undecodable> {
+pub(super) fn decode_worker(reader: &mut ByteReader<'_>) -> Result<ReactorId, Undecodable> {
     ReactorId::of_worker(reader.number()?).ok_or(Undecodable("worker"))
 }

@@ -1,19 +1,25 @@
 //! What a lead does with hand-offs. The simulation has their receivers, and the elections.
 
+use std::sync::Arc;
+
 use broker::command_batch::{
     AckMode, Command, CommandBatch, ConsumerOptions, Credit, DeliveryOutcome, Destination,
     Exclusivity, Positions, StreamStart,
 };
+use broker::drops::DropReason;
 use broker::event::{CommandAnswer, Event};
-use broker::hand_off::{HandOffCommand, HandOffEvent};
+use broker::hand_off::{DeadHandOff, HandOffCommand, HandOffEvent, HandOffTable};
 use broker::id::{ConsumerId, Position, QueueId, Token};
 use broker::node::MACHINE_VERSION_FIFTH;
-use broker::record::{Envelope, Language};
-use broker::topology::{DeadLetter, QueueOptions, QueueSpec};
+use broker::record::{DeathReason, Envelope, Language};
+use broker::topology::{
+    DeadLetter, Overflow, PolicyLayer, PolicyOptions, PolicySpec, QueueOptions, QueueSpec,
+    TopologyChange,
+};
 use broker::workers::{PublishNumbers, Unstored, WorkerCommand};
 
 use super::test_node::{TestNode, queue};
-use super::workers::{CARRIED, OTHER, SERVED, WORKER, exclusive, with_worker};
+use super::workers::{CARRIED, OTHER, SERVED, WORKER, exclusive, resume, with_worker};
 
 const CONSUMER: ConsumerId = ConsumerId(1);
 const TIMEOUT_MS: u64 = 60_000;
@@ -23,6 +29,10 @@ struct HandOffTest {
     test: TestNode,
     queue: QueueId,
     published: u64,
+    /// That of each publish.
+    token: Option<Token>,
+    /// The last one that the receiver has got.
+    record: Arc<[u8]>,
 }
 
 impl HandOffTest {
@@ -52,6 +62,8 @@ impl HandOffTest {
             test,
             queue,
             published: 0,
+            token: None,
+            record: Arc::default(),
         }
     }
 
@@ -78,7 +90,8 @@ impl HandOffTest {
         envelope.body = 0..body.len() as u32;
         for queues in messages {
             let queues = Vec::from_iter(queues.iter().copied().map(Destination::Queue));
-            self.test.publish(OTHER, None, &envelope, &queues, body);
+            self.test
+                .publish(OTHER, self.token, &envelope, &queues, body);
             self.published += 1;
         }
         self.run()
@@ -106,6 +119,28 @@ impl HandOffTest {
         self.send(Command::Credit { consumer, credit })
     }
 
+    fn set_policy(&mut self, options: PolicyOptions) -> String {
+        let mut policy = PolicySpec::new("p", PolicyLayer::User, "^own$");
+        (policy.targets.queues, policy.options) = (true, options);
+        let change = TopologyChange::SetPolicy(policy);
+        self.send(Command::change(Token(0), self.test.namespace, change))
+    }
+
+    /// The receiver has seen the hand-offs up to this one, and has settled them.
+    fn change_lead(&mut self, last_seen: u64) {
+        self.test.checkpoint();
+        self.test.compare_with_replay();
+        self.test.change_lead();
+        let table = HandOffTable {
+            last_position: Position(1 << 62 | last_seen),
+            ..HandOffTable::default()
+        };
+        for command in [HandOffCommand::Restore(table), HandOffCommand::Resend] {
+            self.send(WorkerCommand::HandOff(command));
+        }
+        resume(&mut self.test);
+    }
+
     fn ready_and_unsettled(&self) -> (u64, u64) {
         let status = self.test.node.queue_report(self.queue).unwrap().status;
         (status.ready, status.unsettled)
@@ -123,7 +158,14 @@ impl HandOffTest {
                     format!("{way} {}{again}", number(&copy.position))
                 }
                 (Some(HandOffEvent::Dropped(_, positions)), _) => {
-                    format!("dropped {:?}", Vec::from_iter(positions.iter().map(number)))
+                    format!(
+                        "dropped {:?}",
+                        Vec::from_iter(positions.iter().map(|it| number(&it.0)))
+                    )
+                }
+                (Some(HandOffEvent::Message { record, .. }), _) => {
+                    self.record = Arc::clone(record);
+                    return None;
                 }
                 (Some(HandOffEvent::Deleted(_)), _) => "deleted".into(),
                 (Some(HandOffEvent::Noted(number)), _) => format!("noted {number}"),
@@ -244,6 +286,7 @@ fn the_receiver_is_told_of_each_hand_off_that_leaves_without_it() {
     };
     let mut it = HandOffTest::new(options, AckMode::Manual, Credit::Set(3));
     it.publish(3);
+    it.send(receipt(3));
     it.settle(1, DeliveryOutcome::Release);
     let queue = it.queue;
     let purged = it
@@ -268,4 +311,98 @@ fn a_receiver_that_keeps_or_awaits_too_much_gets_its_messages_through_the_log() 
     assert_eq!(handed(&mut HandOffTest::manual(100)), Some(2));
     let mut silent = HandOffTest::automatic(QueueOptions::default());
     assert_eq!(handed(&mut silent), Some(5));
+}
+
+#[test]
+fn the_log_has_a_hand_off_from_when_its_receipt_is_late_until_that_comes() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    it.publish(1);
+    it.test.tick(900);
+    assert_eq!(it.run(), "", "nobody waits");
+    it.token = Some(Token(1));
+    assert_eq!(it.publish(1), "handed 2");
+    it.test.tick(20);
+    assert_eq!(it.run(), "received 1, received 2");
+    assert_eq!(it.publish(1), "handed 3, received 3");
+    assert_eq!(it.send(receipt(1)), "");
+    it.change_lead(0);
+    assert_eq!(it.ready_and_unsettled(), (2, 0));
+    it.change_lead(2);
+    assert_eq!(it.ready_and_unsettled(), (1, 0));
+    it.send(receipt(1));
+    it.change_lead(0);
+    assert_eq!(it.ready_and_unsettled(), (0, 0));
+}
+
+#[test]
+fn a_silent_receiver_does_not_keep_a_publish_without_a_confirm_open() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    it.publish(1);
+    it.test.tick(1_000);
+    assert_eq!(it.run(), "received 1");
+}
+
+#[test]
+fn a_receiver_that_has_caught_up_needs_no_log_again() {
+    let mut it = HandOffTest::automatic(QueueOptions::default());
+    it.token = Some(Token(1));
+    it.publish(1);
+    it.test.tick(20);
+    it.publish(1);
+    it.send(receipt(1));
+    let entries = it.test.entries.len();
+    assert_eq!(it.publish(1), "handed 3");
+    assert_eq!(it.test.entries.len(), entries);
+}
+
+#[test]
+fn a_later_length_limit_counts_the_waiting_hand_offs() {
+    let with_limit = |messages_max, body_bytes_max, overflow| {
+        let mut it = HandOffTest::manual(3);
+        it.publish(3);
+        (1..=3).for_each(|number| _ = it.settle(number, DeliveryOutcome::Release));
+        let first = it.set_policy(PolicyOptions {
+            messages_max,
+            body_bytes_max,
+            overflow: Some(overflow),
+            ..PolicyOptions::default()
+        });
+        let dropped = [first, it.publish(1)].concat();
+        let counted = it.test.node.drop_counters().of(DropReason::LengthLimit);
+        (
+            dropped.matches("dropped").count(),
+            counted,
+            it.ready_and_unsettled().0,
+        )
+    };
+    assert_eq!(with_limit(Some(2), None, Overflow::DropHead), (2, 2, 2));
+    assert_eq!(with_limit(None, Some(8), Overflow::DropHead), (2, 2, 2));
+    let (dropped, _, ready) = with_limit(Some(3), None, Overflow::Refuse);
+    assert_eq!((dropped, ready), (0, 3));
+}
+
+#[test]
+fn a_repeated_dead_letter_is_stored_once() {
+    let mut it = HandOffTest::manual(2);
+    let target = it.test.fill_queue(CARRIED, queue("dead"), 0, "");
+    it.publish(2);
+    it.set_policy(PolicyOptions {
+        dead_letter_address: Some("".into()),
+        dead_letter_key: Some("dead".into()),
+        ..PolicyOptions::default()
+    });
+    let send = |it: &mut HandOffTest, number| {
+        it.send(WorkerCommand::HandOff(HandOffCommand::DeadLetter(
+            DeadHandOff {
+                number,
+                queue: it.queue,
+                reason: DeathReason::Rejected,
+                record: Arc::clone(&it.record),
+            },
+        )));
+        it.test.node.queue_report(target).unwrap().status.ready
+    };
+    assert_eq!(send(&mut it, 1), 1);
+    it.change_lead(2);
+    assert_eq!([send(&mut it, 1), send(&mut it, 2)], [1, 2]);
 }

@@ -36,7 +36,7 @@ pub fn with_worker() -> TestNode {
     test
 }
 
-fn resume(test: &mut TestNode) {
+pub fn resume(test: &mut TestNode) {
     let wanted = Vec::new();
     test.ask(CARRIED, |token| {
         WorkerCommand::Resume { token, wanted }.into()

@@ -88,6 +88,8 @@ pub(super) struct ServedClient {
     pub role: ClientRole,
     pub habits: ClientHabits,
     pub is_reading: bool,
+    /// The messages that it has rejected without a requeue.
+    pub rejected: u64,
     socket: SocketPeer,
     unsent: Vec<u8>,
     /// With the code. It is empty if the socket has just ended.
@@ -139,6 +141,7 @@ impl ServedClient {
             role,
             habits,
             is_reading: true,
+            rejected: 0,
             socket,
             amqp: Some(AmqpClient::connect(options, &mut unsent)),
             unsent,
@@ -320,6 +323,7 @@ impl ServedClient {
             if is_exclusive && is_rejected && requeue {
                 judge.counters.count("requeue in an exclusive queue");
             }
+            self.rejected += u64::from(is_rejected && !requeue);
             let method = match is_rejected {
                 true => Method::BasicReject {
                     delivery_tag: DeliveryTag(tag),

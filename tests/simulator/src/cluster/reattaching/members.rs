@@ -26,7 +26,7 @@ use crate::failure::SimResult;
 
 pub(super) const ABSENCE: Duration = T.saturating_mul(8);
 /// Stands for the clients of other protocols.
-const CARRIED_SESSION: SessionId = SessionId(3);
+pub(super) const CARRIED_SESSION: SessionId = SessionId(3);
 
 thread_local! {
     static ENTROPY: RefCell<Rng> = const { RefCell::new(Rng(0)) };

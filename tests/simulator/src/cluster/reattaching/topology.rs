@@ -46,7 +46,10 @@ impl SentFrames {
 }
 
 impl ServedScenario {
-    fn with_follower(seed: u64, play: impl FnOnce(&mut ServedScenario, usize, usize) -> SimResult) {
+    pub(super) fn with_follower(
+        seed: u64,
+        play: impl FnOnce(&mut ServedScenario, usize, usize) -> SimResult,
+    ) {
         let played =
             ServedScenario::new(ALL_DATA, seed, None).and_then(|it| it.play_steadily(play));
         played.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));

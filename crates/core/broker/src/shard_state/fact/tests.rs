@@ -4,11 +4,13 @@ use super::*;
 use crate::bytes::{ByteReader, Undecodable};
 use crate::command_batch::{Destination, Destinations, IndexSummary, MessageHead};
 use crate::deduplication_key::{DeduplicationKey, KeyInQueue};
+use crate::hand_off::{HandOffCopy, HandOffOrigin, SentHandOff};
 use crate::id::{AddressId, Index, Millis, ReactorId, ShardId};
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
 use crate::properties::Value;
 use crate::queue_history::ReplayProgress;
+use crate::shard_state::HandOffFact;
 use crate::workers::{PublishNotes, Unstored};
 
 /// The bytes of every fact in format 1. They never change; a new fact gets a new number.
@@ -149,6 +151,39 @@ fn facts_keep_their_bytes() {
         (WorkerFact::Removed(worker).into(), "43058004"),
         (WorkerFact::Temporary(QueueId(2)).into(), "430602"),
         (WorkerFact::Consumed(QueueId(2)).into(), "430702"),
+        (
+            HandOffFact::Late(
+                worker,
+                SentHandOff {
+                    origin: HandOffOrigin {
+                        worker,
+                        since: crate::id::Index(4),
+                        number: 5,
+                    },
+                    record: [0xaa].into(),
+                    copies: vec![HandOffCopy {
+                        queue: QueueId(2),
+                        position: Position(6),
+                        record_bytes: 1,
+                        body_bytes: 7,
+                        is_persistent: true,
+                        expires: Some(crate::id::Millis(9)),
+                        is_redelivered: false,
+                        holder: None,
+                    }],
+                },
+            )
+            .into(),
+            "43080180048004040501aa01020607010109",
+        ),
+        (
+            HandOffFact::Received(worker, Position(6)).into(),
+            "430802800406",
+        ),
+        (
+            HandOffFact::DeadLettered(QueueId(2), 6).into(),
+            "4308030206",
+        ),
         (
             Fact::Cursor {
                 group: ConsumerGroupId(1),
