@@ -17,8 +17,9 @@ mod error;
 mod held;
 mod listed_disk;
 mod part;
-mod progress;
+pub mod progress;
 mod restore;
+mod salvage;
 mod source;
 
 use std::io::{IsTerminal, stdout};
@@ -38,7 +39,7 @@ use error::BackupError;
 use held::{HeldBackup, WithoutLeader};
 use progress::Progress;
 use restore::{Destination, PresentData};
-use source::Source;
+use source::{OpenSource, Source};
 
 /// Copy the data of the running server to another directory, or write it as an archive
 ///
@@ -62,6 +63,9 @@ pub struct BackupOptions {
     /// Copy only what is new, and hard-link the rest from this earlier backup on the same file system
     #[arg(long, value_name = "OLD")]
     since: Option<PathBuf>,
+    /// If the files of a single node are damaged: copy what is intact, and say what is lost
+    #[arg(long, conflicts_with = "since")]
+    salvage: bool,
 }
 
 /// Restore a backup while the server is stopped, or one queue, topic or virtual host while it runs
@@ -84,6 +88,9 @@ pub struct RestoreOptions {
     /// Start no bridge, registration or timer, and let nothing expire, until `troika hold release`
     #[arg(long)]
     hold: bool,
+    /// If the backup is damaged: restore what is intact, and say what is lost
+    #[arg(long)]
+    salvage: bool,
     #[command(flatten)]
     part: part::PartOptions,
 }
@@ -118,6 +125,10 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
         let text = "--since links files, so it needs a directory; an archive always has everything";
         return Err(BackupError::Usage(text));
     }
+    if is_stream && options.salvage {
+        let text = "--salvage repairs the copy, so it needs a directory";
+        return Err(BackupError::Usage(text));
+    }
     if is_stream && stdout().is_terminal() {
         let text = "standard output is a terminal; redirect the archive to a file or a pipe, and \
             use no -t with docker or kubectl";
@@ -130,7 +141,12 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
     };
     let progress = Progress::start();
     let held = HeldBackup::begin(data_dir, without_leader)?;
+    if options.salvage && held.begun.end.is_some() {
+        let text = "--salvage is for a single node; in a cluster, back up an undamaged member";
+        return Err(BackupError::Usage(text));
+    }
     let backup = Backup {
+        salvages: options.salvage,
         data_dir,
         held: &held,
         alarm_bytes: alarm_bytes(options.config.as_deref()),
@@ -144,16 +160,21 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
     if let Some(why) = &held.begun.incomplete {
         let warning = format!("{why}, so the backup may lack confirmed messages");
         summary.warnings.push(warning);
-    } else {
+    } else if !options.salvage {
         completion::record(data_dir);
     }
     Ok(summary)
 }
 
 pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
+    let open: OpenSource = if options.salvage {
+        Source::open_damaged
+    } else {
+        Source::open
+    };
     if options.part.is_chosen() {
         let server = ServerOptions::local(options.data_dir, options.config);
-        return part::restore(&options.backup, &server, &options.part);
+        return part::restore(&options.backup, open, &server, &options.part);
     }
     let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
     let config = hold::next_config(options.config.as_deref());
@@ -166,7 +187,7 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
         },
         alarm_bytes: config.limits.disk_free_bytes,
     };
-    let source = Source::open(&options.backup)?;
+    let source = open(&options.backup)?;
     let progress = Progress::start();
     let bytes = restore::restore(source, &destination, &progress, &mut |draft, _| {
         if options.hold {

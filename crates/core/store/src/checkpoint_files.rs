@@ -5,7 +5,6 @@ use crate::disk::{Disk, list_if_there, read_all};
 use crate::error::{REMEDY_ROOT, StoreError};
 use crate::format::{VERSION, decode_node, encode_node};
 use crate::ids::{NodeId, SegmentKey};
-use crate::page_file_repair::backup_name;
 use crate::rewrite::REWRITE_MARK;
 
 /// All segment files, ascending.
@@ -33,7 +32,7 @@ pub(crate) fn node_id(
         return Err(StoreError::Corrupt {
             file: "node".to_owned(),
             offset: 0,
-            what: "an upgrade of the stored format was interrupted".to_owned(),
+            what: "an upgrade of the stored format or a repair was interrupted".to_owned(),
             remedy: "nothing is lost: start the server, which completes it",
         });
     }
@@ -62,6 +61,14 @@ pub(crate) fn node_id(
         }
         None => Err(corrupt("the node id is not what was written")),
     }
+}
+
+/// An unused name for a damaged file.
+pub(crate) fn backup_name(names: &[String], file: &str) -> String {
+    let numbered = (2u64..).map(|number| format!("{file}.damaged-{number}"));
+    let mut free = std::iter::once(format!("{file}.damaged")).chain(numbered);
+    let is_free = |name: &String| !names.contains(name);
+    free.find(is_free).expect("numbers do not end")
 }
 
 /// Writes the node id of a new data directory.

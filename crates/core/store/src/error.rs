@@ -35,14 +35,14 @@ pub enum StoreError {
 }
 
 /// What to do about a damaged log.
-pub(crate) const REMEDY_LOG: &str = "restore the data directory from a copy, and keep the \
-     damaged one: the log entries before and after the damage are intact";
+pub(crate) const REMEDY_LOG: &str = "stop the server and run `troika inspect DIR --repair`, which says \
+     what is lost and saves the rest; or restore the data directory from a copy";
 /// What to do about a damaged page.
 pub(crate) const REMEDY_PAGES: &str = "rebuild the pages with `troika inspect DIR --repair`; the \
      messages themselves are in the log segments, which this damage does not touch";
 /// What to do about a damaged checkpoint.
-pub(crate) const REMEDY_ROOT: &str = "restore the data directory from a copy; the messages \
-     themselves are in the log segments, which this damage does not touch";
+pub(crate) const REMEDY_ROOT: &str = "run `troika inspect DIR --repair`, or restore the data directory \
+     from a copy; the messages themselves are in the log segments, which this damage does not touch";
 /// What to do about any damage in a member of a cluster. With older files it would break its promises.
 const REMEDY_MEMBER: &str = "this member of a cluster replaces its data with a copy of another member's, \
      as soon as it runs and the others can serve without it; leave its files as they are";

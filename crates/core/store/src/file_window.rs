@@ -176,6 +176,16 @@ impl SegmentLocation {
                 )));
             }
         };
+        self.check(header, offset)
+    }
+
+    /// Whether this can be the header of the entry at `offset`.
+    #[inline]
+    pub fn check(
+        &self,
+        header: LogEntryHeader,
+        offset: u64,
+    ) -> Result<(LogEntryHeader, LogEntryKind), LogEntryError> {
         if !header.belongs(self.node, self.key, self.base + offset) {
             return Err(LogEntryError::Bad(
                 "the log entry belongs to another position",

@@ -4,7 +4,7 @@
 //! node                 40 bytes: "TroikaNd", version u32 = 1, zero u32, node id u128,
 //!                      zero u32, CRC of the first 36 u32
 //! lock                 locked while a process works here, see `lock`
-//! upgrade.tmp/, node.upgrading   an unfinished rewrite, see `rewrite`
+//! upgrade.tmp/, node.upgrading   an unfinished rewrite or salvage, see `rewrite`
 //! member               only in a cluster, see `member`
 //! pages                see `page_file`
 //! checkpoint-<seq>     see `checkpoint`; seq in 16 hexadecimal digits

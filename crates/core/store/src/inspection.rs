@@ -211,6 +211,7 @@ impl Inspection {
             self.end = self.end.max(segment.end_position());
         }
         self.synced_to = self.synced_to.max(scan.synced_to());
+        self.notes.extend(scan.passed.notes.iter().cloned());
         self.notes.extend(scan.torn_note());
         self.cut_end = scan.cut_end.clone();
         let named = scan.named_pages();

@@ -22,13 +22,15 @@
 //! - [`rewrite()`] replaces all files with ones in which the owner's bytes have another format.
 //! - [`inspect`] reads a directory without changing it: its files, whether a start would be refused
 //!   and why, and every valid entry.
+//! - [`Salvage`] replaces the damaged files of a single node with what is left of them.
 //!
 //! # Invariants
 //!
 //! - The entries of a shard are consecutive: index + 1, term and time never smaller.
 //! - Entries reported by [`Completion::Synced`] exist after any crash, in order; otherwise opening
-//!   is refused with an error that names file, offset and remedy. Any other entry exists completely
-//!   or not at all, and nothing exists after a missing one.
+//!   is refused with an error that names file, offset and remedy. A single node also opens if only
+//!   records or checkpointed entries are damaged: then a read of those fails. Any other entry exists
+//!   completely or not at all, and nothing exists after a missing one.
 //! - An invalid entry counts as torn only if nothing shows that it was synced; otherwise it is
 //!   damaged. The synced position is in every later entry, in the start of a later segment, in both
 //!   kept checkpoints, and in the mark that is written after 10 ms without traffic.
@@ -126,7 +128,6 @@ mod log_thread;
 mod log_writer;
 pub mod member;
 mod page_file;
-mod page_file_repair;
 mod page_writer;
 mod pool;
 mod record_reader;
@@ -136,9 +137,11 @@ mod replay;
 mod replay_pages;
 mod retired;
 mod rewrite;
+mod salvage;
 mod scrub;
 mod segment;
 mod segment_reader;
+mod segment_scan;
 mod spare_segments;
 mod spill;
 mod start_room;
@@ -150,6 +153,7 @@ mod takeover;
 mod tasks;
 mod truncation;
 mod walk;
+mod wrong_bit;
 mod zeros_ahead;
 
 pub use api::{
@@ -180,7 +184,6 @@ pub use log_entry::{
 pub use log_thread::StoreWaker;
 pub use member::{MemberRecord, WitnessedEntry};
 pub use page_file::PAGE_BYTES;
-pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use recovery::CutEnd;
 pub use recovery::writer_age::MARK as EARLIER_WRITER_MARK;
 pub use replay::LogReplay;
@@ -188,12 +191,16 @@ pub use replay_pages::ReplayPages;
 pub use rewrite::{
     REWRITE_DRAFT, REWRITE_MARK, TranslatedMessage, Translation, WritePage, rewrite,
 };
+pub use salvage::{
+    DamagedFile, LostEnd, LostRecords, ReadableDisk, Salvage, SalvageDraft, SalvageProgress,
+    SalvagedEntry,
+};
 pub use scrub::ScrubPace;
 pub use sim_disk::{CrashLoss, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
 pub use start_room::{check_room_for_start, make_room_for_start};
 pub use store::{CheckedStore, CompactionCandidate, SegmentHold, SegmentSpace, Store, StoreSpace};
-pub use sync_record::{LastEntry, create_blank_sync_record};
+pub use sync_record::{FILE as SYNC_RECORD, LastEntry, create_blank_sync_record};
 pub use tail_damage::TailDamage;
 pub use walk::{LogEntries, LogVerifier, VerifyProgress};
 pub use wire::{BadWireEntry, WIRE_ENTRY_BYTES_MAX, WIRE_HEADER_BYTES};

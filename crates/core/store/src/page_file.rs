@@ -141,15 +141,6 @@ impl PageFile {
         }
     }
 
-    /// Reserves space for this many slots, durably.
-    pub fn make_room(&self, slots: u64) -> Result<(), StoreError> {
-        let length = FILE_HEADER_BYTES + slots * SLOT_BYTES;
-        self.file
-            .allocate(length)
-            .map_err(StoreError::io(NAME, "allocate"))?;
-        self.sync()
-    }
-
     pub fn sync(&self) -> Result<(), StoreError> {
         self.file.sync_data().map_err(StoreError::io(NAME, "sync"))
     }

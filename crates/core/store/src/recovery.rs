@@ -2,9 +2,10 @@
 //!
 //! Everything is read and checked first. A directory is changed only if it can be opened.
 //!
-//! An invalid entry below a position known to be synced is damage, and the start is refused. Later
-//! entries, later segments and the checkpoints show what was synced. Above that position an invalid
-//! entry is cut off with everything after it. `cut_end` decides whether that was a torn write.
+//! An invalid entry below a position known to be synced is damage. The start is refused, unless
+//! `passed_damage` finds that the state does not depend on it. Later entries, later segments and the
+//! checkpoints show what was synced. Above that position an invalid entry is cut off with everything
+//! after it. `cut_end` decides whether that was a torn write.
 //!
 //! The rest of the unsynced tail is written again before it is synced: after a failed sync the
 //! kernel may have marked unwritten pages as clean. Then the last segment is sealed and a new one
@@ -13,6 +14,7 @@
 mod checked_log;
 mod cut_end;
 mod known_segments;
+mod passed_damage;
 mod sequences;
 pub(crate) mod writer_age;
 
@@ -35,6 +37,8 @@ use crate::sync_record::RecordedSync;
 use crate::truncation::LogTruncation;
 pub(crate) use checked_log::CheckedLog;
 pub use cut_end::CutEnd;
+use passed_damage::OpenGap;
+pub(crate) use passed_damage::PassedDamage;
 
 pub(crate) const WINDOW_BYTES: usize = 1 << 20;
 /// Files in `log` that a start removes.
@@ -58,14 +62,20 @@ pub(crate) fn check_directory(
 ) -> Result<DirectoryCheck, StoreError> {
     let mut roots = CheckpointFiles::read(&**disk, node, names, files)?;
     let mut scan = LogScan::new(disk.clone(), node, std::mem::take(&mut roots.kept));
-    scan.known_segments(files, names.iter().any(|name| name == member::FILE))?;
+    scan.is_member = names.iter().any(|name| name == member::FILE);
+    scan.known_segments(files)?;
     let uncompacted: Vec<u32> = files
         .iter()
         .filter(|key| !key.is_compacted())
         .map(|key| key.number)
         .collect();
     scan.recorded = RecordedSync::read(&**disk, node)?;
-    scan.walk(&uncompacted)?;
+    if let Err(error) = scan.walk(&uncompacted) {
+        // After a gap, its damage is the cause.
+        let gap = scan.open_gap.filter(|_| error.is_corrupt());
+        return Err(gap.map_or(error, |gap| gap.damage));
+    }
+    scan.close_last_gap()?;
     scan.join_sequences()?;
     scan.cut_end = scan.find_cut_end();
     Ok(DirectoryCheck { scan, roots })
@@ -97,6 +107,9 @@ pub(crate) struct LogScan {
     /// No interrupted write leaves what follows the last valid entry.
     ends_in_damage: bool,
     pub cut_end: Option<CutEnd>,
+    is_member: bool,
+    pub passed: PassedDamage,
+    open_gap: Option<OpenGap>,
 }
 
 /// The state of the last segment.
@@ -140,6 +153,9 @@ impl LogScan {
             recorded: None,
             ends_in_damage: false,
             cut_end: None,
+            is_member: false,
+            passed: PassedDamage::default(),
+            open_gap: None,
         }
     }
 
@@ -148,6 +164,7 @@ impl LogScan {
         let applied = self.kept.last().map(CheckpointFile::applied);
         let segments = self.replayed().cloned().collect();
         LogReplay::new(disk, self.node, segments, applied.unwrap_or_default())
+            .passing(self.passed.clone())
     }
 
     fn replayed(&self) -> impl Iterator<Item = &LogSegment> {
@@ -243,14 +260,19 @@ impl LogScan {
                 let entries = at
                     .synced_beyond(&mut window, SEGMENT_HEADER_BYTES)?
                     .is_some();
-                if !is_last || entries || self.floor > at.base {
-                    let what = "the checksum of the segment header is wrong";
-                    return Err(refuse(&at, 0, LogEntryError::Bad(what)));
+                if is_last && !entries && self.floor <= at.base {
+                    // A file has its full size before it gets the name of a segment.
+                    self.ends_in_damage = is_short;
+                    self.leftovers.push(at.key);
+                    return Ok(None);
                 }
-                // A file has its full size before it gets the name of a segment.
-                self.ends_in_damage = is_short;
-                self.leftovers.push(at.key);
-                return Ok(None);
+                let what = "the checksum of the segment header is wrong";
+                let damage = refuse(&at, 0, LogEntryError::Bad(what));
+                // Each entry repeats what the header says.
+                if !entries || !self.may_pass_damage() {
+                    return Err(damage);
+                }
+                self.passed.note(&damage);
             }
         }
         let mut segment = LogSegment::new(at.key, at.base);
@@ -267,7 +289,15 @@ impl LogScan {
                 Err(LogEntryError::Bad(what)) => {
                     let later = at.synced_beyond(&mut window, offset)?;
                     let known = synced.max(self.floor).max(later.unwrap_or(0));
-                    if !is_last || known > at.base + offset {
+                    let is_synced = !is_last || known > at.base + offset;
+                    if self.pass_damage(&at, &mut window, &mut segment, is_synced)? {
+                        if segment.seal.is_some() {
+                            break false;
+                        }
+                        synced = synced.max(segment.end_position().min(known));
+                        continue;
+                    }
+                    if is_synced {
                         return Err(refuse(&at, offset, LogEntryError::Bad(what)));
                     }
                     self.ends_in_damage = self.looks_damaged(&at, &mut window, offset)?;
@@ -296,6 +326,7 @@ impl LogScan {
             };
             segment.note(shard, index, u64::from(header.length));
         };
+        self.cover_lost_entries(&mut segment);
         if segment.seal.is_none() && !is_last {
             let what = LogEntryError::Bad("the segment ends without a seal");
             return Err(refuse(&at, segment.end, what));
@@ -329,6 +360,7 @@ impl LogScan {
 
     /// Writes the unsynced tail again, syncs it, seals the segment and frees its unused space.
     fn repair_tail(&mut self, notes: &mut Vec<String>) -> Result<(), StoreError> {
+        notes.extend(self.passed.notes.iter().cloned());
         notes.extend(self.torn_note());
         notes.extend(self.cut_end.as_ref().map(CutEnd::to_string));
         let Some(tail) = self.tail.take() else {

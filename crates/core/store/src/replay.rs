@@ -5,15 +5,17 @@ use std::sync::Arc;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::file_window::{FileWindow, SegmentLocation};
-use crate::format::SEGMENT_HEADER_BYTES;
+use crate::format::{LOG_ENTRY_HEADER_BYTES, SEGMENT_HEADER_BYTES};
 use crate::ids::{LogIndex, LogShard, NodeId};
 use crate::log_entry::LogEntry;
 use crate::record_reader::refuse;
-use crate::recovery::WINDOW_BYTES;
+use crate::recovery::{PassedDamage, WINDOW_BYTES};
 use crate::segment::LogSegment;
 
 /// Iterates over the entries that the checkpoint does not contain, in log order, without the
 /// voided ones. Ends after an error. Memory holds a read buffer and the current entry.
+///
+/// In a single node, records can be damaged. Read them from the open store, which verifies each.
 pub struct LogReplay {
     disk: Arc<dyn Disk>,
     node: NodeId,
@@ -22,6 +24,7 @@ pub struct LogReplay {
     current: Option<(LogSegment, FileWindow)>,
     /// Of the next entry in the current segment.
     offset: u64,
+    passed: PassedDamage,
 }
 
 impl LogReplay {
@@ -38,7 +41,13 @@ impl LogReplay {
             applied,
             current: None,
             offset: 0,
+            passed: PassedDamage::default(),
         }
+    }
+
+    /// For a log with damage that the start passes over.
+    pub(crate) fn passing(self, passed: PassedDamage) -> LogReplay {
+        LogReplay { passed, ..self }
     }
 
     fn step(&mut self) -> Result<Option<LogEntry>, StoreError> {
@@ -65,7 +74,11 @@ impl LogReplay {
                 key: segment.key,
                 base: segment.base,
             };
-            let (header, _) = at
+            if let Some(end) = self.passed.skip_from(at.base + offset) {
+                self.offset = end - at.base;
+                continue;
+            }
+            let (header, kind) = at
                 .header(window, offset)
                 .map_err(|broken| refuse(&at, offset, broken))?;
             self.offset += u64::from(header.length);
@@ -74,9 +87,17 @@ impl LogReplay {
             };
             let applied = self.applied.iter().find(|(s, _)| *s == shard);
             let old = applied.is_some_and(|(_, applied)| index <= *applied);
-            if !old && segment.has(shard, index) {
-                return at.log_entry(window, offset).map(Some);
+            if old || !segment.has(shard, index) {
+                continue;
             }
+            if self.passed.has_lost_records(shard, index) {
+                let bytes = window.bytes(offset, header.length as usize)?;
+                let body = bytes.map(|bytes| &bytes[LOG_ENTRY_HEADER_BYTES..]);
+                if let Some(entry) = body.and_then(|it| LogEntry::from_disk(&header, kind, it)) {
+                    return Ok(Some(entry));
+                }
+            }
+            return at.log_entry(window, offset).map(Some);
         }
     }
 }

@@ -20,23 +20,24 @@ use std::io;
 use std::sync::Arc;
 
 use crate::checkpoint::CheckpointFile;
-use crate::checkpoint_files::create_identity;
+use crate::checkpoint_files::{backup_name, create_identity};
 use crate::disk::{Disk, list_if_there};
 use crate::error::StoreError;
 use crate::ids::{LogIndex, NodeId, PageFileSlot, SegmentKey};
 use crate::inspection::{Inspection, inspect};
 use crate::page_file::{PageFile, PageSlotSet};
-use crate::page_file_repair::backup_name;
 use crate::recovery::LogScan;
 use crate::segment::LogSegment;
 use crate::sync_record;
-use draft_disk::DraftDisk;
+pub(crate) use draft_disk::DraftDisk;
 use segment_copy::copy_segment;
 
 /// The directory of the new files, within the data directory.
 pub const REWRITE_DRAFT: &str = "upgrade.tmp";
 /// The name of the file `node` while new files replace the old ones.
 pub const REWRITE_MARK: &str = "node.upgrading";
+/// The owner's directory for damaged files. A draft can have one, too.
+pub(crate) const DAMAGED: &str = "damaged";
 
 /// A message in the new format.
 pub struct TranslatedMessage {
@@ -221,7 +222,13 @@ pub(crate) fn finish(disk: &dyn Disk) -> Result<(), StoreError> {
     }
     // An earlier attempt may have removed them already.
     make_draft_dirs(disk)?;
+    disk.create_dir("log")
+        .map_err(StoreError::io("log", "make"))?;
     disk.sync_dir("").map_err(StoreError::io("", "sync"))?;
+    if !list(disk, &draft_damaged())?.is_empty() {
+        disk.create_dir(DAMAGED)
+            .map_err(StoreError::io(DAMAGED, "make"))?;
+    }
     for name in draft_files(disk)? {
         if name != "node" {
             disk.rename(&format!("{REWRITE_DRAFT}/{name}"), &name)
@@ -243,34 +250,53 @@ fn draft_log() -> String {
     format!("{REWRITE_DRAFT}/log")
 }
 
+fn draft_damaged() -> String {
+    format!("{REWRITE_DRAFT}/{DAMAGED}")
+}
+
 /// Relative to the draft.
 fn draft_files(disk: &dyn Disk) -> Result<Vec<String>, StoreError> {
     let segments = list(disk, &draft_log())?.into_iter();
     let segments = segments.map(|name| format!("log/{name}"));
-    Ok(segments.chain(list(disk, REWRITE_DRAFT)?).collect())
+    let damaged = list(disk, &draft_damaged())?.into_iter();
+    let damaged = damaged.map(|name| format!("{DAMAGED}/{name}"));
+    Ok(segments
+        .chain(damaged)
+        .chain(list(disk, REWRITE_DRAFT)?)
+        .collect())
 }
 
-fn make_draft_dirs(disk: &dyn Disk) -> Result<(), StoreError> {
+pub(crate) fn make_draft_dirs(disk: &dyn Disk) -> Result<(), StoreError> {
     for dir in [REWRITE_DRAFT, &draft_log()] {
         disk.create_dir(dir).map_err(StoreError::io(dir, "make"))?;
     }
     Ok(())
 }
 
-fn sync_dirs(disk: &dyn Disk) -> Result<(), StoreError> {
-    for dir in ["log", "", &draft_log(), REWRITE_DRAFT] {
-        disk.sync_dir(dir).map_err(StoreError::io(dir, "sync"))?;
+pub(crate) fn sync_dirs(disk: &dyn Disk) -> Result<(), StoreError> {
+    for dir in [
+        DAMAGED,
+        "log",
+        "",
+        &draft_damaged(),
+        &draft_log(),
+        REWRITE_DRAFT,
+    ] {
+        match disk.sync_dir(dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            synced => synced.map_err(StoreError::io(dir, "sync"))?,
+        }
     }
     Ok(())
 }
 
-fn remove_draft(disk: &dyn Disk) -> Result<(), StoreError> {
+pub(crate) fn remove_draft(disk: &dyn Disk) -> Result<(), StoreError> {
     for name in draft_files(disk)? {
         let name = format!("{REWRITE_DRAFT}/{name}");
         disk.remove(&name)
             .map_err(StoreError::io(&name, "remove"))?;
     }
-    for dir in [&draft_log(), REWRITE_DRAFT] {
+    for dir in [&draft_damaged(), &draft_log(), REWRITE_DRAFT] {
         match disk.sync_dir(dir).and_then(|()| disk.remove_dir(dir)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             removed => removed.map_err(StoreError::io(dir, "remove"))?,

@@ -25,7 +25,8 @@ use crate::error::{StoreError, is_full};
 use crate::format::{NumberReader, crc};
 use crate::ids::{EntryStamp, LogIndex, LogShard, NodeId, Term};
 
-pub(crate) const FILE: &str = "log/synced";
+/// The name of the file.
+pub const FILE: &str = "log/synced";
 /// The shard whose last entry is recorded: the one that a cluster replicates.
 pub(crate) const SHARD: LogShard = LogShard::new(0);
 /// A power failure can take what was recorded in this time.

@@ -45,7 +45,8 @@ pub enum EngineError {
     MemberFileMissing,
     #[error(
         "the data directory belongs to a member of a cluster, and a repair would make it differ from \
-         the others; move it away, so that this node joins anew"
+         the others; start it as it is, and it copies intact data from them. If it does not start, move the \
+         directory away, so that this node joins anew"
     )]
     RepairOnMember,
     #[error("{0}")]
@@ -88,6 +89,11 @@ pub(crate) fn remedy(error: &StoreError) -> String {
     };
     if let Some(Errno::MFILE | Errno::NFILE) = Errno::from_io_error(source) {
         return "; raise the limit of open files with `ulimit -n` or LimitNOFILE=".into();
+    }
+    if *what == "read" && Errno::from_io_error(source) == Some(Errno::IO) {
+        return "; check the disk. If blocks stay unreadable, `troika inspect DIR --repair` saves the rest of a \
+                single node"
+            .into();
     }
     let another = "choose another data directory with --data-dir";
     match source.kind() {

@@ -78,7 +78,6 @@ pub use disk_shortage::LackingSpace;
 pub use error::EngineError;
 pub use member::{EngineRole, LeadChange};
 pub use open::has_clusters;
-pub(crate) use repair::rebuild as rebuild_pages;
 pub use settings::{EngineSettings, node_config};
 pub use units::megabytes;
 pub use upgrade::UpgradeError;

@@ -1,9 +1,8 @@
 //! Inspects and repairs a data directory while no server uses it: its files, its contents, and why
 //! a server refuses to start on it.
 //!
-//! Inspecting changes nothing. Repairing rebuilds index pages, the only files whose content is also
-//! in the log. A damaged segment or the loss of both checkpoints cannot be repaired, only restored
-//! from a backup. Damaged files are always kept. A member of a cluster is not repaired: it joins anew.
+//! Inspecting changes nothing, and neither does a [`RepairPlan`] until it is applied. A member of a
+//! cluster is not repaired: it joins anew.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,12 +10,13 @@ use std::sync::Arc;
 
 use broker::id::{Durability, Index, NamespaceId, PartitionId, QueueId};
 use broker::node::Node;
-use broker::shard_state::{PageOwner, RebuildReport, StoredRange};
+use broker::shard_state::{PageOwner, StoredRange};
 use broker::topology::Topology;
-use store::{Disk, FileDisk, Inspection, LockedDisk, PageFileSlot, ReadOnlyDisk, StoreError};
+use store::{Disk, FileDisk, Inspection, PageFileSlot, ReadOnlyDisk, StoreError};
 
-use crate::{EngineError, EngineSettings, UpgradeError, rebuild_pages, restore, upgrade};
+use crate::{EngineError, EngineSettings, restore, upgrade};
 
+pub use crate::repair::{RepairPlan, RepairProgress, RepairReport, RepairStep};
 pub use store::SegmentState;
 
 /// The file with the index pages.
@@ -52,16 +52,6 @@ pub struct DataDirContents {
     /// Number of unreadable index pages by owner. `None`: the owner was deleted after the
     /// checkpoint.
     pub damaged: Vec<(Option<String>, u64)>,
-}
-
-/// Result of a repair.
-#[derive(Debug, Default)]
-pub struct RepairReport {
-    pub pages: RebuildReport,
-    /// Damaged places of the log that were skipped.
-    pub skipped: u64,
-    /// Name of the backup of the damaged page file, if there was one.
-    pub backup_name: Option<String>,
 }
 
 impl OfflineDataDir {
@@ -247,50 +237,26 @@ fn contents(node: &Node, replayed: u64, damaged: &BTreeSet<PageFileSlot>) -> Dat
     }
 }
 
-/// Rebuilds the damaged index pages, after a backup of the page file. Holds the lock of the data
-/// directory, so that no server can start meanwhile. An error is damage that this cannot repair.
-pub fn repair(path: &Path, settings: &EngineSettings) -> Result<RepairReport, EngineError> {
-    // Checked first, because taking the lock creates its file.
-    drop(OfflineDataDir::open(path)?);
-    if is_member(path) {
-        return Err(EngineError::RepairOnMember);
+/// Plans the repair of a data directory that no server uses.
+pub fn plan_repair(
+    path: &Path,
+    progress: &mut RepairProgress<'_>,
+) -> Result<RepairPlan, EngineError> {
+    let no_data = || EngineError::NoDataDirectory { path: path.into() };
+    // Checked first, because taking the lock creates the directory.
+    if !path.is_dir() {
+        return Err(no_data());
     }
-    let disk = Arc::new(FileDisk::for_owner(path));
-    let disk = Arc::new(LockedDisk::hold(disk).map_err(|error| error.within(path))?);
-    let mut directory = OfflineDataDir::inspect(path, disk.clone())?;
-    // Changes nothing if a server would refuse to start for another reason.
-    directory.contents(settings)?;
-    if directory.needs_upgrade() {
-        disk.withdraw();
-        return Err(UpgradeError::DamagedPages.into());
+    let plan = RepairPlan::new(Arc::new(FileDisk::for_owner(path)), progress);
+    plan.map_err(|error| error.within(path))?
+        .ok_or_else(no_data)
+}
+
+/// Repairs a data directory without a question, if it has damage.
+pub fn repair(path: &Path) -> Result<RepairReport, EngineError> {
+    let plan = plan_repair(path, &mut |_, _, _| {})?;
+    if !plan.has_damage() {
+        return Ok(RepairReport::default());
     }
-    if restore::inspected(&directory.survey)?.summary.has_members() {
-        disk.withdraw();
-        return Err(EngineError::RepairOnMember);
-    }
-    let is_lost = directory.has_lost_pages();
-    let mut kept = None;
-    if is_lost {
-        kept = store::replace_page_file(&*disk)?;
-        directory = OfflineDataDir::inspect(path, disk.clone())?;
-    }
-    if let Some(refusal) = directory.survey.refusal.take() {
-        return Err(refusal.into());
-    }
-    let damaged = directory.damaged_pages();
-    if damaged.is_empty() {
-        return Ok(RepairReport {
-            backup_name: kept,
-            ..RepairReport::default()
-        });
-    }
-    if !is_lost {
-        kept = Some(store::back_up_page_file(&*disk)?);
-    }
-    drop(directory);
-    let repaired = rebuild_pages(disk, settings, &damaged)?;
-    Ok(RepairReport {
-        backup_name: kept,
-        ..repaired
-    })
+    plan.apply(&mut |_, _, _| {})
 }

@@ -21,7 +21,7 @@ use crate::taps::MessageTaps;
 use crate::volatile::{VolatileLimits, VolatileRecords};
 use crate::{
     BrokerEngine, EngineError, EngineRole, EngineSettings, SHARD, StartCheck, StoredRecords,
-    lookup, node_config, sizes, upgrade,
+    lookup, node_config, repair, sizes, upgrade,
 };
 
 /// Whether this program can be a member of a cluster on this system.
@@ -160,6 +160,9 @@ impl BrokerEngine {
             .contains(&summary.machine_version())
             || checked.has_earlier_writer();
         // From here on, the directory is changed.
+        if !is_member {
+            repair::report_cut_end(&checked, &node);
+        }
         let (mut store, recovered) = checked.open()?;
         let identity = recovered.node;
         for note in recovered.notes {

@@ -1,90 +1,239 @@
-//! Rebuilds damaged index pages from the log.
+//! Repairs the data directory of a single node: saves what is intact, and counts what is not.
+//!
+//! A [`RepairPlan`] computes the whole new state in memory and changes nothing, so its report is exact before the
+//! operator agrees. Its steps are a replay that passes over lost entries, the rebuild of damaged index pages from the
+//! log, and the removal of messages whose records are lost. [`store::Salvage`] then replaces the files in one commit,
+//! which includes the [report](crate::damage_report).
 
+mod losses;
+#[cfg(test)]
+mod property;
+mod replay;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::bytes::Undecodable;
+use broker::event::PageSlot;
 use broker::id::{Index, Millis};
 use broker::node::Node;
-use broker::shard_state::PageRebuild;
-use gateway::event_loop::Engine;
-use store::{CheckedStore, Disk, LogEntry, LogEntryKind, NodeId, StoreOptions};
+use broker::shard_state::{LostMessages, MessageHolder, PageRebuild, RebuildReport};
+use store::{
+    DamagedFile, Disk, LockedDisk, LogEntryKind, LogIndex, Salvage, SalvagedEntry, StoreError,
+};
 
-use super::{BrokerEngine, from_store, to_store};
-use crate::offline::RepairReport;
-use crate::{EngineError, EngineSettings, restore};
+use crate::damage_report::DamageReport;
+use crate::{EngineError, UpgradeError, from_store, to_store, upgrade};
 
-/// Opens the data directory, rebuilds the damaged pages, and writes checkpoints. The caller must
-/// hold the lock of the directory.
-pub(crate) fn rebuild(
-    disk: Arc<dyn Disk>,
-    settings: &EngineSettings,
-    damaged: &BTreeSet<store::PageFileSlot>,
-) -> Result<RepairReport, EngineError> {
-    let options = StoreOptions::new(NodeId(0), Arc::new(|| {}));
-    let mut now = Millis(0);
-    let opened = CheckedStore::read_manual(disk.clone(), options)?;
-    let single = EngineSettings {
-        cluster: None,
-        ..settings.clone()
-    };
-    let mut engine = BrokerEngine::recover(&single, opened, |floor| {
-        now = floor;
-        floor
-    })?;
-    let inspection = store::inspect(disk)?;
-    let node = &mut engine.node;
-    let slots = damaged.iter().map(|slot| from_store(*slot)).collect();
-    let mut rebuilding = node.rebuilding(&slots, &mut |slot| {
-        inspection
-            .page(to_store(slot))
-            .ok()
-            .map(|page| page.to_vec())
-    });
-    let mut skipped = 0;
-    if !rebuilding.is_empty() {
-        for entry in inspection.log_entries() {
-            // A server would not need all of these entries at start, so unreadable ones are only
-            // counted.
-            let was_read = entry.is_ok_and(|entry| note(node, &mut rebuilding, &entry).is_ok());
-            skipped += u64::from(!was_read);
-        }
-    }
-    let pages = node.rebuild(rebuilding);
-    // Two checkpoints are kept, and neither may refer to a damaged page.
-    engine.checkpoint(now);
-    while !engine.can_close() {
-        engine.records.store.step();
-        engine.complete()?;
-    }
-    engine.close(now)?;
-    Ok(RepairReport {
-        pages,
-        skipped,
-        backup_name: None,
-    })
+/// What a repair is doing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RepairStep {
+    Survey,
+    Replay,
+    RebuildPages,
+    Write,
 }
 
-fn note(node: &Node, rebuilding: &mut PageRebuild, entry: &LogEntry) -> Result<(), Undecodable> {
-    let index = Index(entry.index().number());
-    let time = Millis(entry.time().0);
-    let heads = entry.heads();
-    let metas = &mut heads.map(|head| (head.slot.number(), head.record_bytes, head.meta));
-    match entry.kind() {
-        LogEntryKind::Compacted => node.note_partial(rebuilding, index, time, metas),
-        LogEntryKind::Batch
-        | LogEntryKind::Noop
-        | LogEntryKind::Membership
-        | LogEntryKind::Vote
-        | LogEntryKind::Truncate
-        | LogEntryKind::Install
-        | LogEntryKind::Carry
-        | LogEntryKind::Seal
-        | LogEntryKind::MachineVersion => {
-            node.note_whole(rebuilding, index, time, metas, restore::node_facts(entry))
+/// Gets the bytes that a step has handled, and all that it will handle.
+pub type RepairProgress<'a> = dyn FnMut(RepairStep, u64, u64) + 'a;
+
+/// Result of a repair, or what it will be.
+#[derive(Clone, Debug, Default)]
+pub struct RepairReport {
+    pub damage: Vec<DamagedFile>,
+    /// What the server reports after its start. Empty if the repair costs nothing.
+    pub losses: DamageReport,
+    /// Lost log entries may have changed users or permissions.
+    pub may_restore_access: bool,
+    pub pages: RebuildReport,
+    /// Damaged places of the log.
+    pub skipped: u64,
+    /// The copies of the damaged files; empty before the repair.
+    pub kept: Vec<String>,
+}
+
+/// A repair that has changed nothing yet. It holds the lock of the directory.
+pub struct RepairPlan {
+    disk: HeldDisk,
+    salvage: Salvage,
+    node: Node,
+    report: RepairReport,
+}
+
+/// Unless it is kept, even the lock file stays as it was.
+struct HeldDisk {
+    disk: Arc<LockedDisk>,
+    is_kept: bool,
+}
+
+impl Drop for HeldDisk {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            self.disk.withdraw();
         }
     }
+}
+
+impl RepairPlan {
+    /// `None`: no server has run there. An error is damage that this cannot repair.
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        progress: &mut RepairProgress<'_>,
+    ) -> Result<Option<RepairPlan>, EngineError> {
+        let disk = HeldDisk {
+            disk: Arc::new(LockedDisk::hold(disk)?),
+            is_kept: false,
+        };
+        if disk.disk.open(store::member::FILE).is_ok() {
+            return Err(EngineError::RepairOnMember);
+        }
+        let surveying = &mut |done, total| progress(RepairStep::Survey, done, total);
+        let Some(mut salvage) = Salvage::survey(disk.disk.clone(), surveying)? else {
+            return Ok(None);
+        };
+        let state = salvage.take_state();
+        if state.as_deref().is_some_and(upgrade::is_old_state) {
+            return Err(UpgradeError::DamagedPages.into());
+        }
+        let replaying = &mut |done, total| progress(RepairStep::Replay, done, total);
+        let (mut node, replayed) = replay::replay(&salvage, state, replaying)?;
+        let pages = rebuild_pages(&salvage, &mut node, progress)?;
+        let dropped = drop_lost(&salvage, &mut node);
+        let report = losses::report(&salvage, node.topology(), &replayed, pages, &dropped);
+        Ok(Some(RepairPlan {
+            disk,
+            salvage,
+            node,
+            report,
+        }))
+    }
+
+    pub fn report(&self) -> &RepairReport {
+        &self.report
+    }
+
+    /// Adds a loss that only the caller knows of.
+    pub fn warn(&mut self, sentence: String) {
+        self.report.losses.note(sentence);
+    }
+
+    /// Whether the survey has found damage in a file that the newest valid checkpoint leads to.
+    pub fn has_damage(&self) -> bool {
+        !self.report.damage.is_empty() || !self.report.losses.is_empty()
+    }
+
+    /// After a crash or an error, the directory is as it was before, or the repair is complete.
+    pub fn apply(mut self, progress: &mut RepairProgress<'_>) -> Result<RepairReport, EngineError> {
+        self.disk.is_kept = true;
+        let (disk, mut report) = (self.disk.disk.clone(), self.report);
+        let writing = &mut |done, total| progress(RepairStep::Write, done, total);
+        let draft = self.salvage.draft(disk.clone(), writing)?;
+        report.kept = draft.kept_files().to_vec();
+        if !report.losses.is_empty() {
+            let mut stored = DamageReport::read(&*disk);
+            losses::add(&mut stored, &report);
+            let written = stored.write(draft.disk());
+            written.map_err(report_error)?;
+        }
+        let (first_slot, mut new_pages) = (self.salvage.first_free_slot(), Vec::new());
+        let checkpoint = self.node.checkpoint(&mut |page| {
+            let slot = store::PageFileSlot(first_slot.0 + new_pages.len() as u32);
+            new_pages.push((slot, page));
+            from_store(slot)
+        });
+        let named: Vec<_> = checkpoint.pages.into_iter().map(to_store).collect();
+        let low_water = LogIndex::new(checkpoint.low_water.0);
+        draft.commit(checkpoint.state, low_water, &named, &new_pages)?;
+        Ok(report)
+    }
+}
+
+fn report_error(source: std::io::Error) -> StoreError {
+    StoreError::Io {
+        file: crate::damage_report::DIRECTORY.to_owned(),
+        what: "write",
+        source,
+    }
+}
+
+/// Must be called before a single node cuts off a damaged end of its log: later starts find no trace of it.
+pub(crate) fn report_cut_end(checked: &store::CheckedStore, node: &Node) {
+    let Some(cut) = checked.cut_end() else {
+        return;
+    };
+    let disk = checked.disk();
+    let mut report = DamageReport::read(&*disk);
+    losses::note_cut_end(&mut report, cut, node);
+    // A full disk must not refuse the start. The alarm for the cut end still lasts until the next one.
+    if let Err(error) = report.write(&*disk) {
+        tracing::error!("{}", report_error(error));
+    }
+}
+
+fn read_page(salvage: &Salvage, slot: PageSlot) -> Option<Vec<u8>> {
+    salvage.page(to_store(slot)).map(|page| page.to_vec())
+}
+
+fn rebuild_pages(
+    salvage: &Salvage,
+    node: &mut Node,
+    progress: &mut RepairProgress<'_>,
+) -> Result<RebuildReport, EngineError> {
+    let damaged = salvage.damaged_pages().iter().copied().map(from_store);
+    let mut rebuilding = node.rebuilding(&damaged.collect(), &mut |slot| read_page(salvage, slot));
+    if !rebuilding.is_empty() {
+        let progress = &mut |done, total| progress(RepairStep::RebuildPages, done, total);
+        salvage.entries(LogIndex::ZERO, progress, &mut |entry| {
+            note(node, &mut rebuilding, &entry).map_err(|reason| EngineError::Replay {
+                index: entry.stamp.index.number(),
+                reason,
+            })
+        })?;
+    }
+    Ok(node.rebuild(rebuilding))
+}
+
+fn note(
+    node: &Node,
+    rebuilding: &mut PageRebuild,
+    entry: &SalvagedEntry<'_>,
+) -> Result<(), Undecodable> {
+    let (index, time) = place_of(entry);
+    let metas = &mut metas_of(entry);
+    match facts_of(entry).filter(|_| entry.heads.is_some()) {
+        Some(facts) => node.note_whole(rebuilding, index, time, metas, facts),
+        None => node.note_partial(rebuilding, index, time, metas),
+    }
+}
+
+fn drop_lost(salvage: &Salvage, node: &mut Node) -> BTreeMap<MessageHolder, u64> {
+    let (records, logged) = (salvage.lost_records(), |it: Index| LogIndex::new(it.0));
+    let lost = LostMessages {
+        contains: &|index, slot| records.contains(logged(index), slot),
+        touches: &|entries| records.touches(logged(*entries.start())..=logged(*entries.end())),
+    };
+    node.drop_lost_messages(&lost, &mut |slot| read_page(salvage, slot))
+}
+
+fn place_of(entry: &SalvagedEntry<'_>) -> (Index, Millis) {
+    (
+        Index(entry.stamp.index.number()),
+        Millis(entry.stamp.time.0),
+    )
+}
+
+/// Slot, size and meta of each message whose head is left.
+fn metas_of<'a>(entry: &SalvagedEntry<'a>) -> impl Iterator<Item = (u16, u32, &'a [u8])> {
+    let heads = entry.heads.clone().into_iter().flatten();
+    heads.map(|head| (head.slot.number(), head.record_bytes, head.meta))
+}
+
+/// The facts for the node. `None`: they are damaged, or compaction has dropped them.
+fn facts_of<'a>(entry: &SalvagedEntry<'a>) -> Option<&'a [u8]> {
+    if entry.kind == LogEntryKind::Batch {
+        return entry.facts;
+    }
+    (entry.kind != LogEntryKind::Compacted).then_some(&[])
 }

@@ -21,7 +21,10 @@ pub(crate) struct RestoredNode {
 
 impl RestoredNode {
     /// As of the checkpoint with this state, or new.
-    fn from_state(config: NodeConfig, state: Option<Vec<u8>>) -> Result<RestoredNode, EngineError> {
+    pub fn from_state(
+        config: NodeConfig,
+        state: Option<Vec<u8>>,
+    ) -> Result<RestoredNode, EngineError> {
         let parts = CheckpointState::decode(state.as_deref())?;
         let summary = LogSummary::from_checkpoint(parts.replica)?;
         let node_bytes = parts.node.map_or(0, <[u8]>::len);

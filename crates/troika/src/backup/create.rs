@@ -33,6 +33,8 @@ pub struct Backup<'a> {
     /// The server's disk alarm begins below this free space.
     pub alarm_bytes: u64,
     pub progress: &'a Progress,
+    /// The copy is repaired, and not refused, if the files are damaged.
+    pub salvages: bool,
 }
 
 #[derive(Default)]
@@ -116,18 +118,25 @@ impl Backup<'_> {
         let mut earlier = opened.and_then(|it| it.map_err(|why| summary.warnings.push(why)).ok());
         let metadata = fs::metadata(target).map_err(io_error(target))?;
         let mut writer = DirectoryWriter::new(target, self.reserve(&metadata))?;
-        let shared = self.linkable().iter();
-        let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
-        let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
-        writer.check_space(self.bytes()?.saturating_sub(shared_bytes))?;
-        let output = Output::Directory(&mut writer);
-        let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
-        summary.warnings.extend(earlier.and_then(|it| it.warning()));
-        self.progress.step("syncing", None);
-        let files = writer.finish(|| {
-            finish_log(target, self.end())?;
-            self.finished_sums(target, copied)
-        })?;
+        let files = if self.salvages {
+            summary.copied_bytes = self.salvage(target, writer)?;
+            let mark = earlier_dialect::comes_from_it(self.data_dir)
+                .then(|| (earlier_dialect::MARK.to_owned(), FileSum::default()));
+            self.finished_sums(target, mark.into_iter().collect())?
+        } else {
+            let shared = self.linkable().iter();
+            let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
+            let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
+            writer.check_space(self.bytes()?.saturating_sub(shared_bytes))?;
+            let output = Output::Directory(&mut writer);
+            let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
+            summary.warnings.extend(earlier.and_then(|it| it.warning()));
+            self.progress.step("syncing", None);
+            writer.finish(|| {
+                finish_log(target, self.end())?;
+                self.finished_sums(target, copied)
+            })?
+        };
         let manifest = Manifest {
             made_seconds,
             end: LogEnd::Sealed,
@@ -307,7 +316,8 @@ fn claim(target: &Path) -> Result<(FileDisk, Arc<dyn DataDirLock>), BackupError>
 /// Whether a backup writes a file or folder of this name, apart from its mark.
 fn is_written(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
-    is_listable(name) || ["log", "lock", MANIFEST].contains(&name)
+    let of_salvage = ["upgrade", store::REWRITE_MARK, "damaged", "pages.damaged"];
+    is_listable(name) || ["log", "lock", MANIFEST].contains(&name) || of_salvage.contains(&name)
 }
 
 fn now_seconds() -> u32 {

@@ -31,6 +31,8 @@ pub enum BackupError {
     HasData { path: PathBuf },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: String },
+    #[error("the copy in {} is not salvaged: {damage}", path.display())]
+    Salvage { path: PathBuf, damage: String },
     #[error(
         "{} needs {} of free space, and has {}; {advice}",
         path.display(), DecimalBytes(*needed_bytes), DecimalBytes(*free_bytes)
@@ -47,6 +49,18 @@ pub enum BackupError {
     Io { path: PathBuf, source: io::Error },
     #[error("{0}")]
     Usage(&'static str),
+}
+
+impl BackupError {
+    fn is_damage(&self) -> bool {
+        let is_corrupt =
+            matches!(self, BackupError::Server(EngineError::Store(it)) if it.is_corrupt());
+        let is_changed = |error: &ManifestError| *error != ManifestError::LaterVersion;
+        is_corrupt
+            || matches!(self, BackupError::Damaged { .. })
+            || matches!(self, BackupError::Archive(ArchiveError::Manifest(it)) if is_changed(it))
+            || matches!(self, BackupError::Manifest { source, .. } if is_changed(source))
+    }
 }
 
 pub fn io_error(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
@@ -68,6 +82,9 @@ impl From<BackupError> for CommandFailure {
                 text: text.to_owned(),
                 exit_code: 2,
             },
+            _ if error.is_damage() => {
+                format!("{error}; with --salvage, the command saves what is intact").into()
+            }
             _ => error.to_string().into(),
         }
     }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use config::earlier_dialect;
+use engine::EngineError;
 use engine::copy_marks::{self, MANIFEST, RESTORE_DRAFT, SIZE};
 use engine::offline::OfflineDataDir;
-use store::{BackupFile, BackupFileReader, ReadOnlyDisk};
+use store::{BackupFile, BackupFileReader, ReadOnlyDisk, StoreError};
 use troika::backup_format::{
     ArchivePart, FileSum, LogEnd, MANIFEST_BYTES_MAX, Manifest, ManifestError, read_archive,
 };
@@ -19,12 +20,17 @@ use super::check::{check_start, finish_log, leave_cluster, verify};
 use super::directory_writer::{DirectoryWriter, Reserve};
 use super::error::{BackupError, io_error, store_error};
 use super::progress::Progress;
+use super::salvage::{DamagedSource, carry_report};
 
 pub enum Source {
     /// A backup of 0.5.0 or earlier has no manifest, and neither has the directory of a stopped server.
     Directory(PathBuf, Option<Manifest>),
     Archive(Box<dyn Read>),
+    Damaged(DamagedSource),
 }
+
+/// [`Source::open`] or [`Source::open_damaged`].
+pub type OpenSource = fn(&Path) -> Result<Source, BackupError>;
 
 pub struct Unpacked {
     pub bytes: u64,
@@ -32,7 +38,28 @@ pub struct Unpacked {
     pub made: Option<SystemTime>,
 }
 
+impl Unpacked {
+    pub fn new(bytes: u64, manifest: Option<Manifest>) -> Unpacked {
+        let since_epoch = manifest.map(|it| Duration::from_secs(it.made_seconds.into()));
+        let made = since_epoch.map(|since| SystemTime::UNIX_EPOCH + since);
+        Unpacked { bytes, made }
+    }
+}
+
 impl Source {
+    /// For `--salvage`: what is unpacked is repaired, and not refused.
+    pub fn open_damaged(path: &Path) -> Result<Source, BackupError> {
+        Ok(Source::Damaged(match Source::open(path) {
+            Ok(Source::Archive(input)) => DamagedSource::Archive(input),
+            Ok(_)
+            | Err(BackupError::Manifest { .. })
+            | Err(BackupError::Server(EngineError::Store(StoreError::Io {
+                what: "read", ..
+            }))) => DamagedSource::Directory(path.into()),
+            Err(error) => return Err(error),
+        }))
+    }
+
     /// The path `-` is standard input.
     pub fn open(path: &Path) -> Result<Source, BackupError> {
         if super::is_stream(path) {
@@ -85,8 +112,10 @@ impl Source {
             Source::Archive(mut input) => read_archive(&mut input, &mut take)?,
             Source::Directory(path, manifest) => {
                 read_directory(&path, manifest.as_ref(), &mut take)?;
+                carry_report(&path, dir)?;
                 manifest
             }
+            Source::Damaged(source) => return source.unpack(dir, reserve, progress),
         };
         writer.finish(|| match &manifest {
             // The backup has verified each log entry, and the checksums show that none has changed since.
@@ -102,11 +131,7 @@ impl Source {
                 member_end.map_or(Ok(()), |end| leave_cluster(dir, end))
             }
         })?;
-        let since_epoch = manifest.map(|it| Duration::from_secs(it.made_seconds.into()));
-        Ok(Unpacked {
-            bytes: copied_bytes,
-            made: since_epoch.map(|since| SystemTime::UNIX_EPOCH + since),
-        })
+        Ok(Unpacked::new(copied_bytes, manifest))
     }
 
     /// Gives access to the backup as a single node's data directory, which must not be changed. A finished directory is
@@ -152,7 +177,7 @@ fn refused(dir: &Path) -> impl FnOnce(ManifestError) -> BackupError {
     }
 }
 
-fn read_manifest(dir: &Path) -> Result<Option<Manifest>, BackupError> {
+pub fn read_manifest(dir: &Path) -> Result<Option<Manifest>, BackupError> {
     let path = dir.join(MANIFEST);
     if !path.exists() {
         // The start of an archive was unpacked here.

@@ -40,11 +40,11 @@ fn consequences_of_error(fault: &EngineError) -> &'static str {
              not, settled messages may be delivered again"
         }
         "node" => {
-            "no message if you restore the node file from any copy of this directory: it never changes"
+            "nothing, unless this is a copy that was not finished: a repair finds the node id in the other files"
         }
         file if file.starts_with("log/") => {
-            "messages in the damaged log entry and in the entries after it, and the settlements in \
-             them: settled messages may be delivered again"
+            "messages in the damaged log entries, and the settlements and changes in them, also those of \
+             users and permissions. A repair saves the entries after them"
         }
         file if file.starts_with("checkpoint-") => {
             "the names of queues and topics, and settlements from before the log's first segment; the \

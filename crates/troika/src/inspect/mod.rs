@@ -2,7 +2,7 @@
 //!
 //! It verifies every checksum and lists checkpoints, segments, queues and partitions. If a broker
 //! would refuse to start, or stop later, it prints the broker's own error and what may be lost. It
-//! changes nothing without `--repair`, which rebuilds index pages from the log after a
+//! changes nothing without `--repair`, which says what is lost, and saves the rest after a
 //! confirmation.
 //!
 //! Caveat: in a directory of release f290469, the names of RocketMQ's own topics depend on the
@@ -10,16 +10,21 @@
 
 mod consequences;
 mod listing;
+mod repair;
 mod verify;
 
 use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use config::ServerConfig;
 use engine::offline::OfflineDataDir;
 use engine::{EngineError, offline};
+use store::StoreError;
 use terminal::say::say;
+
+use repair::Consent;
+pub use repair::salvage_copy;
 
 /// Check the data directory of a stopped server
 #[derive(Args)]
@@ -33,7 +38,7 @@ pub struct InspectOptions {
     /// List only; do not read all files to verify their checksums
     #[arg(long)]
     quick: bool,
-    /// Rebuild damaged index pages from the log
+    /// Say what damage has cost, keep the damaged files, and save the rest
     #[arg(long)]
     repair: bool,
     /// Do not ask before repairing
@@ -53,7 +58,18 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         _ => cli::local_config::server_config(options.config.as_deref())?,
     };
     let dir = options.dir.as_deref().unwrap_or(&config.data_dir.0);
-    let mut directory = OfflineDataDir::open(dir).map_err(words)?;
+    let consent = if options.yes {
+        Consent::Given
+    } else {
+        Consent::Ask
+    };
+    let mut directory = match OfflineDataDir::open(dir) {
+        // The repair goes on after a block that the disk cannot read.
+        Err(EngineError::Store(StoreError::Io { what: "read", .. })) if options.repair => {
+            return repair::repair(dir, consent);
+        }
+        opened => opened.map_err(words)?,
+    };
     listing::head(dir, &directory);
     let needs_upgrade = directory.needs_upgrade();
     if needs_upgrade {
@@ -82,6 +98,7 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         refusal = Some(of_store);
     }
     let is_refused = refusal.is_some();
+    let is_damage = matches!(&refusal, Some(EngineError::Store(error)) if error.is_corrupt());
     match refusal {
         Some(fault) => {
             let lost = consequences::consequences(&fault, &directory);
@@ -99,22 +116,22 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         None => {}
     }
     drop(directory);
-    if lost_pages || damaged > 0 {
-        if needs_upgrade {
-            return Err(words(engine::UpgradeError::DamagedPages.into()));
-        }
-        if options.repair {
-            return repair(dir, &config, options, lost_pages);
-        }
-        if !offline::is_member(dir) {
-            let dir = dir.display();
+    let damages = checked.damages.max(damaged);
+    if needs_upgrade && (lost_pages || damaged > 0) {
+        return Err(words(engine::UpgradeError::DamagedPages.into()));
+    }
+    if options.repair && (is_refused || damages > 0) {
+        return repair::repair(dir, consent);
+    }
+    if !offline::is_member(dir) {
+        let dir = dir.display();
+        if lost_pages || damaged > 0 {
             say!("\nthe index can be rebuilt: troika inspect {dir} --repair");
+        } else if is_damage || damages > 0 {
+            say!("\nthis says what is lost, and saves the rest: troika inspect {dir} --repair");
         }
     }
-    match (is_refused, checked.damages.max(damaged)) {
-        (true, _) if options.repair => {
-            Err("this cannot be repaired: only index pages can be rebuilt".into())
-        }
+    match (is_refused, damages) {
         (true, _) => Err("the server would refuse to start here".into()),
         (false, 0) => {
             if options.repair {
@@ -128,64 +145,6 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
 
 fn words(fault: EngineError) -> String {
     fault.to_string()
-}
-
-fn repair(
-    dir: &Path,
-    config: &ServerConfig,
-    options: &InspectOptions,
-    lost_pages: bool,
-) -> Result<(), String> {
-    let which = match lost_pages {
-        true => "every page",
-        false => "the damaged pages",
-    };
-    say!(
-        "\nThis rebuilds {which} of the index. The current page file, if there is one, is kept as
-pages.damaged, or pages.damaged-2 and so on."
-    );
-    say!(
-        "The messages in the log are not changed. If the log no longer has all entries of a page, all
-remaining messages of the page are delivered again, even settled ones. Messages that do not fit
-into their old positions go to the end of the queue."
-    );
-    if !options.yes && !confirm()? {
-        return Err("nothing was changed".into());
-    }
-    let repaired = offline::repair(dir, &server::engine_settings(config)).map_err(words)?;
-    let rebuilt = repaired.pages;
-    if let Some(kept) = repaired.backup_name {
-        say!("the old page file is kept: {kept}");
-    }
-    say!(
-        "rebuilt pages: {}, exactly restored: {}, messages on the others: {}",
-        rebuilt.pages,
-        rebuilt.exact,
-        rebuilt.incomplete
-    );
-    if let messages @ 1.. = rebuilt.lost_history {
-        say!("settled messages that were dropped from histories: {messages}");
-    }
-    let is_exact = rebuilt.exact == rebuilt.pages;
-    match repaired.skipped {
-        0 => {}
-        places if is_exact => {
-            say!("damaged places of the log: {places}; no page needed them");
-        }
-        places => {
-            say!("damaged places of the log: {places}; they were skipped");
-        }
-    }
-    if rebuilt.lost > 0 {
-        return Err(format!(
-            "at least {} messages are no longer in the log",
-            rebuilt.lost
-        ));
-    }
-    if repaired.skipped > 0 && !is_exact {
-        return Err("messages in damaged places of the log may be missing".into());
-    }
-    Ok(())
 }
 
 pub fn confirm() -> Result<bool, String> {

@@ -8,9 +8,9 @@ use std::process::{Child, Command, Output, Stdio};
 
 use crate::ports;
 
-/// A segment that is only replayed, and the offset of its first entry.
+/// A segment that is replayed, and the offset of the first entry after the checkpoint.
 const SEGMENT: &str = "log/0000000003.log";
-const FIRST_ENTRY: usize = 4096;
+const FIRST_ENTRY: usize = 4632;
 const CHECKPOINT: &str = "checkpoint-0000000000000002";
 
 /// A copy of the fixture.

@@ -15,9 +15,9 @@ use crate::{ports, waiting};
 /// also its relocated constants, because unoptimized code is several times larger.
 #[cfg(target_os = "linux")]
 const PRIVATE_BYTES_MAX: u64 = 3_000_000;
-/// A segment of the server's fixture that is only replayed, and a byte of its first entry.
+/// A segment of the server's fixture that is replayed, and a byte of the first entry after the checkpoint.
 const SEGMENT: &str = "log/0000000003.log";
-const FIRST_ENTRY: usize = 4096;
+const FIRST_ENTRY: usize = 4632;
 const DAMAGED_BYTE: usize = FIRST_ENTRY + 70;
 
 fn troika(data_dir: &Path) -> Command {
@@ -113,7 +113,7 @@ fn a_damaged_log_is_refused_with_file_offset_and_remedy() {
     let said = String::from_utf8_lossy(&output.stderr);
     for part in [
         format!("troika: {segment:?} is damaged at offset {FIRST_ENTRY}: "),
-        "; restore the data directory from a copy".to_owned(),
+        "`troika inspect DIR --repair`".to_owned(),
     ] {
         assert!(said.contains(&part), "{said}");
     }

@@ -27,6 +27,7 @@ pub const GUIDES: &[&str] = &[
     "docs/operate/backup.md",
     "docs/operate/hold.md",
     "docs/operate/restore-queue.md",
+    "docs/operate/damage.md",
     "docs/operate/troubleshoot.md",
     "docs/protocols/amqp.md",
     "docs/protocols/amqp10.md",

@@ -239,7 +239,7 @@ fn a_member_is_inspected_but_not_repaired() {
     assert_eq!(contents.unwrap().unwrap().queues[0].holding.messages, 5);
     for has_identity in [true, false] {
         assert_eq!(offline::is_member(path), has_identity);
-        let repaired = offline::repair(path, &settings);
+        let repaired = offline::repair(path);
         assert!(matches!(repaired, Err(EngineError::RepairOnMember)));
         let _ = std::fs::remove_file(path.join(store::member::FILE));
     }

@@ -92,7 +92,7 @@ impl Node {
     }
 }
 
-fn heads_of(
+pub(super) fn heads_of(
     metas: &mut dyn Iterator<Item = (u16, u32, &[u8])>,
 ) -> Result<Vec<(u16, MessageHead)>, Undecodable> {
     metas

@@ -173,7 +173,7 @@ impl ShardState {
         slots.start + again as u16
     }
 
-    fn store(
+    pub(super) fn store(
         &mut self,
         index: Index,
         time: Millis,
@@ -221,7 +221,7 @@ impl ShardState {
         }
     }
 
-    fn apply_fact(&mut self, fact: &Fact, applied: &mut AppliedChanges) {
+    pub(super) fn apply_fact(&mut self, fact: &Fact, applied: &mut AppliedChanges) {
         match fact {
             Fact::Settled {
                 queue,
@@ -371,7 +371,7 @@ impl ShardState {
     }
 
     /// Stores the prepared messages with the time of the decision, or discards them.
-    fn decide(
+    pub(super) fn decide(
         &mut self,
         transaction: u64,
         decision: TransactionDecision,

@@ -75,6 +75,7 @@ mod route;
 mod routing_rules;
 mod rule_index;
 mod rule_routing;
+mod salvage;
 mod scope;
 mod slices;
 mod snapshot;

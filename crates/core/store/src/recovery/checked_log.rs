@@ -10,6 +10,7 @@ use crate::error::StoreError;
 use crate::format::SEGMENT_HEADER_BYTES;
 use crate::ids::{EntryStamp, NodeId, SegmentKey};
 use crate::locked_disk::LockedDisk;
+use crate::log_entry::LogEntry;
 use crate::log_writer::NextSegment;
 use crate::page_file::PageFile;
 use crate::replay::LogReplay;
@@ -99,6 +100,12 @@ impl CheckedLog {
 
     pub fn cut_end(&self) -> Option<&CutEnd> {
         self.found.as_ref()?.scan.cut_end.as_ref()
+    }
+
+    /// Whether the replay returns this entry with damaged records.
+    pub fn has_lost_records(&self, entry: &LogEntry) -> bool {
+        let passed = self.found.as_ref().map(|found| &found.scan.passed);
+        passed.is_some_and(|it| it.has_lost_records(entry.shard(), entry.index()))
     }
 
     /// The replay only reads, and may outlive the store: it does not keep the lock.

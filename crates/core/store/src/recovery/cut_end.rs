@@ -14,10 +14,9 @@ use crate::format::{LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc};
 use crate::ids::{LogShard, SegmentKey};
 use crate::log_entry::{RecordHeads, verify};
 use crate::sync_record::{self, LastEntry};
+use crate::wrong_bit::{mended_header, wrong_bit};
 
 const SECTOR_BYTES: u64 = 512;
-/// Of CRC-32C, reflected.
-const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// The end of the log is lost, and had entries that were synced, or may have been.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,20 +101,6 @@ impl LogScan {
     }
 }
 
-/// The header, if at most one of its bits is wrong, and the byte with that bit.
-fn mended_header(bytes: &[u8]) -> Option<(LogEntryHeader, Option<usize>)> {
-    if let Ok(header) = LogEntryHeader::decode(bytes) {
-        return Some((header, None));
-    }
-    let mut bytes = bytes.to_vec();
-    (0..bytes.len() * 8).find_map(|bit| {
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        let header = LogEntryHeader::decode(&bytes);
-        bytes[bit / 8] ^= 1 << (bit % 8);
-        Some((header.ok()?, Some(bit / 8)))
-    })
-}
-
 /// The byte in which one bit keeps the sections of an entry from being valid.
 fn only_wrong_byte(header: &LogEntryHeader, body: &[u8]) -> Option<usize> {
     let heads = body.get(..header.heads_bytes as usize)?;
@@ -136,31 +121,4 @@ fn only_wrong_byte(header: &LogEntryHeader, body: &[u8]) -> Option<usize> {
         start += part.len();
     }
     None
-}
-
-/// The bit whose inversion gives `bytes` the checksum `sum`. A CRC is linear: each bit changes it by
-/// a value that depends only on its distance from the end.
-fn wrong_bit(bytes: &[u8], sum: u32) -> Option<usize> {
-    let (difference, mut change) = (crc(bytes) ^ sum, 1);
-    (0..bytes.len() * 8).rev().find(|_| {
-        change = (change >> 1) ^ (POLYNOMIAL * (change & 1));
-        change == difference
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_wrong_bit_is_located_and_two_are_not() {
-        let bytes: Vec<u8> = (0..100).collect();
-        for bit in 0..bytes.len() * 8 {
-            let mut wrong = bytes.clone();
-            wrong[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(wrong_bit(&wrong, crc(&bytes)), Some(bit));
-            wrong[(bit / 8 + 1) % 100] ^= 1;
-            assert_eq!(wrong_bit(&wrong, crc(&bytes)), None);
-        }
-    }
 }

@@ -11,11 +11,7 @@ use crate::segment::{LogSegment, SeekTable, ShardRange};
 
 impl LogScan {
     /// Loads the segments before the replay: their indexes are in their seals.
-    pub(super) fn known_segments(
-        &mut self,
-        files: &[SegmentKey],
-        is_member: bool,
-    ) -> Result<(), StoreError> {
+    pub(super) fn known_segments(&mut self, files: &[SegmentKey]) -> Result<(), StoreError> {
         let Some(chosen) = self.kept.last() else {
             self.leftovers = files
                 .iter()
@@ -43,8 +39,15 @@ impl LogScan {
             // So does the fallback of the first checkpoint: a replay from the first segment.
             let is_for_fallback = chosen.sequence == 1 && listed.ranges.is_empty();
             if is_for_fallback || self.kept.iter().any(is_needed) {
-                known.push(self.sealed_segment(listed)?);
-            } else if is_member && !listed.key.is_compacted() {
+                let segment = match self.sealed_segment(listed) {
+                    Err(damage) if damage.is_corrupt() && self.may_rescan(listed) => {
+                        self.passed.note(&damage);
+                        self.rescanned(listed)?
+                    }
+                    segment => segment?,
+                };
+                known.push(segment);
+            } else if self.is_member && !listed.key.is_compacted() {
                 // It may lie above the floor. Damage to it only raises the floor.
                 match self.sealed_segment(listed) {
                     Err(error) if error.is_corrupt() => {}

@@ -5,6 +5,7 @@ use crate::error::{REMEDY_LOG, StoreError};
 use crate::format::LogEntryHeader;
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, SegmentKey, Term};
 use crate::segment::LogSegment;
+use crate::sync_record::SHARD;
 use crate::truncation::LogTruncation;
 
 impl LogScan {
@@ -18,6 +19,14 @@ impl LogScan {
             term: Term(header.term),
             time: LogTime(header.time),
         };
+        if self.open_gap.is_some() {
+            if header.shard == SHARD.number() {
+                self.close_gap_before(end.index);
+            }
+            if self.open_gap.is_some() {
+                return Err("log entries before this one are lost");
+            }
+        }
         match &mut self.walked[header.shard as usize] {
             walked @ None => *walked = Some((end.index, end)),
             Some((_, before)) => {

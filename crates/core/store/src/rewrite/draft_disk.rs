@@ -8,7 +8,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::lock::DataDirLock;
 
 /// The directory [`REWRITE_DRAFT`] of a disk whose lock is held.
-pub(super) struct DraftDisk(pub Arc<dyn Disk>);
+pub(crate) struct DraftDisk(pub Arc<dyn Disk>);
 
 fn path(name: &str) -> String {
     match name {

@@ -17,7 +17,7 @@ use crate::log_queue::{JobPriority, LogJob};
 use crate::log_thread::LogThread;
 use crate::member::{self, MemberFile, MemberRecord};
 use crate::pool::StorePool;
-use crate::recovery::CheckedLog;
+use crate::recovery::{CheckedLog, CutEnd};
 use crate::replay::LogReplay;
 use crate::replay_pages::ReplayPages;
 
@@ -99,13 +99,26 @@ impl CheckedStore {
         self.log.has_earlier_writer
     }
 
+    /// The end of the log that [`CheckedStore::open`] will cut off.
+    pub fn cut_end(&self) -> Option<&CutEnd> {
+        self.log.cut_end()
+    }
+
+    /// The locked directory.
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        self.log.disk()
+    }
+
     /// The entries after the checkpoint.
     pub fn replay(&self) -> LogReplay {
         self.log.replay()
     }
 
-    /// Adds a replayed entry to the cache, as if it had just been appended.
+    /// Adds a replayed entry to the cache, as if it had just been appended. One with damaged records is left out.
     pub fn cache(&mut self, entry: LogEntry) {
+        if self.log.has_lost_records(&entry) {
+            return;
+        }
         self.tail.push(entry);
         self.tail.trim(&|_| LogIndex::MAX);
     }

@@ -162,7 +162,7 @@ fn a_flipped_bit_in_a_compacted_segment_is_always_detected() {
             let damaged = disk.crash(CrashLoss::Nothing);
             damaged.flip(name, byte, bit);
             match read(&damaged, &wanted) {
-                // The header repeats what the checkpoint has, and padding has no meaning.
+                // Header and seal repeat what the checkpoint and the entries have. Padding has no meaning.
                 Ok(()) => harmless += 1,
                 Err(error) => {
                     refused += 1;
@@ -173,7 +173,7 @@ fn a_flipped_bit_in_a_compacted_segment_is_always_detected() {
         }
     }
     assert!(
-        refused > 8 * 500 && harmless < 8 * 80,
+        refused > 8 * 500 && harmless < 8 * (80 + 140),
         "{refused} refused, {harmless} harmless"
     );
 }

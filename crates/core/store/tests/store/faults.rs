@@ -234,6 +234,8 @@ fn an_entry_torn_at_any_byte_is_cut_off() {
             let mut short = bytes.clone();
             short[cut..end].fill(rest);
             torn.put(FILE, &short);
+            // It names the entry only after its sync.
+            torn.put("log/synced", &[]);
             if short[start..end] == bytes[start..end] {
                 continue;
             }
@@ -241,7 +243,7 @@ fn an_entry_torn_at_any_byte_is_cut_off() {
             check(&torn, &acknowledged).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
         }
     }
-    // The same damage is refused when a mark records that the entry was synced.
+    // The same damage is refused, by the start or by the read of a record, when a mark records that the entry was synced.
     life.store.idle();
     let marked = disk.bytes(FILE).unwrap();
     for cut in (start..end).step_by(5) {
@@ -250,8 +252,10 @@ fn an_entry_torn_at_any_byte_is_cut_off() {
         short[cut] ^= 0x55;
         damaged.put(FILE, &short);
         let refused = check(&damaged, &life.acknowledged).unwrap_err();
+        let named = refused.split_once(&format!("{FILE:?} is damaged at offset "));
+        let offset = named.and_then(|(_, rest)| rest.split(':').next()?.parse().ok());
         assert!(
-            refused.contains(&format!("{FILE:?} is damaged at offset {start}")),
+            offset.is_some_and(|it| (start..=cut).contains(&it)),
             "{refused}"
         );
     }

@@ -26,7 +26,8 @@ fn no_flipped_bit_of_the_log_goes_unnoticed() {
         match check(&damaged, &life.acknowledged) {
             Ok(()) => false,
             Err(error) => {
-                assert!(error.starts_with("refused: \"log/"), "byte {byte}: {error}");
+                let named = format!("{FILE:?} is damaged at offset ");
+                assert!(error.contains(&named), "byte {byte}: {error}");
                 true
             }
         }
@@ -40,9 +41,9 @@ fn no_flipped_bit_of_the_log_goes_unnoticed() {
             }
         }
     }
-    // Only padding and the mark are harmless: losing the mark loses no message.
+    // Only the segment's header, padding and the mark are harmless: they have no message.
     assert!(
-        refused > 8 * 1000 && harmless < 8 * 130,
+        refused > 8 * 1000 && harmless < 8 * (44 + 130),
         "{refused} refused, {harmless} harmless"
     );
 }

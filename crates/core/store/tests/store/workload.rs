@@ -373,11 +373,13 @@ fn check_once(disk: &SimDisk, acknowledged: &AcknowledgedWork) -> Result<u64, St
             ));
         }
     }
+    // A replay can return damaged records. The load of these must fail.
+    let mut differing = None;
     for found in recovered.replay {
         let found = found.map_err(|error| error.to_string())?;
         last += 1;
         if !same(&found, last) {
-            return Err(format!("{found:?} is not what was appended as {last}"));
+            differing = Some(format!("{found:?} is not what was appended as {last}"));
         }
     }
     if last < acknowledged.synced || last > acknowledged.appended {
@@ -435,6 +437,7 @@ fn check_once(disk: &SimDisk, acknowledged: &AcknowledgedWork) -> Result<u64, St
             | Completion::DiskFreed => {}
         }
     }
+    differing.map_or(Ok(()), Err)?;
     check_keys(
         &mut store,
         &ids((first..=last).filter(|index| is_wanted(*index))),

@@ -242,16 +242,14 @@ fn damaged_pages_are_rebuilt() {
         let named = [(Some("queue \"q\"".to_owned()), slots.len() as u64)];
         assert_eq!(contents.expect("it starts").damaged, named);
         drop(directory);
-        let repaired = repair(dir.path(), &EngineSettings::default()).unwrap();
+        let repaired = repair(dir.path()).unwrap();
         let rebuilt = repaired.pages;
         assert_eq!(
             (rebuilt.pages, rebuilt.exact, rebuilt.lost),
             (slots.len() as u64, slots.len() as u64, 0),
             "{slots:?}"
         );
-        let kept = dir
-            .path()
-            .join(repaired.backup_name.expect("what was damaged is kept"));
+        let kept = dir.path().join(&repaired.kept[0]);
         assert_eq!(fs::read(kept).unwrap(), damaged_file);
         let damaged = OfflineDataDir::open(dir.path()).unwrap().damaged_pages();
         assert!(damaged.is_empty(), "{damaged:?}");
@@ -297,9 +295,7 @@ fn the_pages_of_packed_records_are_rebuilt() {
             bytes[SLOTS_AT + slot * SLOT_BYTES + 100] ^= 4;
         }
         fs::write(&file, bytes).unwrap();
-        let rebuilt = repair(dir.path(), &EngineSettings::default())
-            .unwrap()
-            .pages;
+        let rebuilt = repair(dir.path()).unwrap().pages;
         assert_eq!((rebuilt.exact, rebuilt.lost), (slots.len() as u64, 0));
 
         // A subscription reads all messages from the disk, then a browser does.
@@ -350,11 +346,11 @@ fn a_lost_page_file_is_rebuilt() {
         let held = contents.expect("it is known").queues;
         assert_eq!(held[0].holding.messages, expected().len() as u64);
         drop(directory);
-        let repaired = repair(dir.path(), &EngineSettings::default()).unwrap();
+        let repaired = repair(dir.path()).unwrap();
         let rebuilt = repaired.pages;
         assert_eq!((rebuilt.exact, rebuilt.lost), (rebuilt.pages, 0));
         assert!(rebuilt.pages >= 3);
-        assert_eq!(repaired.backup_name.is_some(), is_there);
+        assert_eq!(!repaired.kept.is_empty(), is_there);
         check_live_messages(dir.path());
     }
 }
@@ -371,73 +367,51 @@ fn pages_behind_settled_ones_are_rebuilt() {
     harness.run_until_idle();
     drop(harness);
     fs::remove_file(dir.path().join("pages")).unwrap();
-    let repaired = repair(dir.path(), &EngineSettings::default()).unwrap();
+    let repaired = repair(dir.path()).unwrap();
     let rebuilt = repaired.pages;
     assert_eq!((rebuilt.exact, rebuilt.incomplete, rebuilt.lost), (2, 0, 0));
     let mut harness = RepairHarness::open(dir.path()).unwrap();
     assert_eq!(harness.drain(), (600..MESSAGES).collect::<Vec<_>>());
 }
 
-/// A damaged log entry that a start does not need does not prevent the repair.
+/// An entry that has lost only a record still gives the positions of its messages.
 #[test]
-fn a_damaged_entry_is_skipped() {
-    let dir = tempfile::tempdir().unwrap();
-    write_data_dir(dir.path());
-    // Has messages of the first page.
-    let segment = dir.path().join("log/0000000001.log");
-    let mut bytes = fs::read(&segment).unwrap();
-    let at = bytes.len() / 4;
-    bytes[at] ^= 1;
-    fs::write(&segment, &bytes).unwrap();
-    for (slot, is_exact) in [(2, true), (0, false)] {
+fn pages_are_rebuilt_from_a_damaged_log() {
+    for (lost_bytes, exact) in [(1, 1), (600, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        write_data_dir(dir.path());
+        let segment = dir.path().join("log/0000000001.log");
+        let mut bytes = fs::read(&segment).unwrap();
+        let at = bytes.windows(3).position(|it| it == b"201").unwrap();
+        bytes[at..at + lost_bytes].fill(0);
+        fs::write(&segment, &bytes).unwrap();
         let file = dir.path().join("pages");
         let mut bytes = fs::read(&file).unwrap();
-        bytes[SLOTS_AT + slot * SLOT_BYTES + 100] ^= 4;
+        bytes[SLOTS_AT + 100] ^= 4;
         fs::write(&file, bytes).unwrap();
-        let repaired = repair(dir.path(), &EngineSettings::default()).unwrap();
-        assert_eq!(repaired.skipped, 1);
-        let rebuilt = repaired.pages;
-        assert_eq!((rebuilt.pages, rebuilt.exact == 1), (1, is_exact));
-        // An entry with seven messages is missing. Whether they were settled is unknown.
-        let again = if is_exact { 0 } else { 512 - 7 };
-        assert_eq!((rebuilt.incomplete, rebuilt.lost), (again, 0));
+        let repaired = repair(dir.path()).unwrap();
+        assert_eq!((repaired.pages.pages, repaired.pages.exact), (1, exact));
+        assert_eq!(
+            repaired.kept,
+            ["pages.damaged", "damaged/0000000001.log.damaged"]
+        );
+        let found = RepairHarness::open(dir.path()).unwrap().drain();
+        let missing = expected().into_iter().filter(|it| !found.contains(it));
+        let missing: Vec<_> = missing.collect();
+        assert!(missing[0] == 201 && missing.len() <= 14, "{missing:?}");
     }
-    let names = fs::read_dir(dir.path()).unwrap();
-    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut kept: Vec<_> = names.filter(|name| name.starts_with("pages.")).collect();
-    kept.sort();
-    assert_eq!(kept, ["pages.damaged", "pages.damaged-2"]);
 }
 
 #[test]
-fn what_is_sound_or_beyond_repair_is_left_alone() {
+fn what_is_sound_or_in_use_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     write_data_dir(dir.path());
-    let rebuilt = repair(dir.path(), &EngineSettings::default()).unwrap();
-    assert_eq!(
-        (rebuilt.pages, rebuilt.backup_name),
-        (Default::default(), None)
-    );
-    let running = RepairHarness::open(dir.path()).unwrap();
-    let locked = repair(dir.path(), &EngineSettings::default()).unwrap_err();
+    let rebuilt = repair(dir.path()).unwrap();
+    assert_eq!((rebuilt.pages, rebuilt.kept), Default::default());
+    let _running = RepairHarness::open(dir.path()).unwrap();
+    let locked = repair(dir.path()).unwrap_err();
     assert!(
         locked.to_string().contains("is in use by process "),
         "{locked}"
     );
-    drop(running);
-    // Without a checkpoint, a start needs the first segment.
-    for entry in fs::read_dir(dir.path()).unwrap() {
-        let path = entry.unwrap().path();
-        if path.to_string_lossy().contains("checkpoint-") {
-            fs::remove_file(path).unwrap();
-        }
-    }
-    let segment = dir.path().join("log/0000000001.log");
-    let mut bytes = fs::read(&segment).unwrap();
-    bytes[4096 + 70] ^= 1;
-    fs::write(&segment, &bytes).unwrap();
-    let refusal = RepairHarness::open(dir.path()).map(|_| ()).unwrap_err();
-    let fault = repair(dir.path(), &EngineSettings::default()).unwrap_err();
-    assert_eq!(fault.to_string(), refusal.to_string());
-    assert_eq!(fs::read(&segment).unwrap(), bytes);
 }

@@ -33,6 +33,7 @@ use store::{
 };
 
 use crate::{EngineError, EngineSettings, StartCheck, megabytes, node_config, restore};
+pub(crate) use shard::is_old_state;
 use topology::AddressIds;
 
 /// The log reports the progress of a long upgrade this often.
@@ -46,7 +47,7 @@ pub enum UpgradeError {
     #[error("{0}; nothing was changed, and that release can still open it")]
     Undecodable(#[from] Undecodable),
     #[error(
-        "its index pages are damaged; rebuild them first with `troika inspect DIR --repair` of that release"
+        "its log or its index pages are damaged; `troika inspect DIR --repair` of that release rebuilds the pages"
     )]
     DamagedPages,
     #[error(
@@ -91,7 +92,7 @@ pub(crate) fn read(
 /// Whether f290469 wrote the directory with this checkpoint and this log after it.
 pub(crate) fn is_needed(state: Option<&[u8]>, replay: LogReplay) -> bool {
     match state {
-        Some(state) => shard::is_old_state(state),
+        Some(state) => is_old_state(state),
         // Damage is reported by the replay that follows.
         None => replay
             .map_while(Result::ok)

@@ -37,7 +37,7 @@ const TOPOLOGY_BYTES_MIN: u8 = 7;
 
 /// The state began with its version and the length of the topology. Later versions have the version
 /// of messages there, which must stay below [`TOPOLOGY_BYTES_MIN`] while the state has version 1.
-pub(super) fn is_old_state(state: &[u8]) -> bool {
+pub(crate) fn is_old_state(state: &[u8]) -> bool {
     matches!(state, [1, second, ..] if *second >= TOPOLOGY_BYTES_MIN)
 }
 

@@ -118,6 +118,11 @@ fn a_flipped_byte_of_what_was_durable_refuses_the_start() {
         .windows(needle.len())
         .position(|found| found == needle);
     let at = at.expect("it was stored");
+    // In the header of its entry: a damaged record does not stop a start.
+    let at = bytes[..at]
+        .windows(4)
+        .rposition(|it| it == b"TrFm")
+        .unwrap();
     bytes[at + 3] ^= 0x10;
     fs::write(&segment, &bytes).unwrap();
 
@@ -132,12 +137,10 @@ fn a_flipped_byte_of_what_was_durable_refuses_the_start() {
         panic!("the start is not refused: {:?}", refused.err());
     };
     assert_eq!(file, "log/0000000001.log");
-    // The damaged log entry begins at most 200 bytes before the changed byte.
-    let at = at as u64;
-    assert!((at - 200..at).contains(offset), "{offset} for {at}");
+    assert_eq!(*offset, at as u64);
     let text = format!("{segment:?} is damaged at offset {offset}: ");
     let remedy = (*remedy).to_owned();
-    assert!(remedy.contains("restore the data directory from a copy"));
+    assert!(remedy.contains("`troika inspect DIR --repair`"));
 
     let output = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "serve_in_a_process_of_its_own", "--nocapture"])
@@ -148,7 +151,7 @@ fn a_flipped_byte_of_what_was_durable_refuses_the_start() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(said.contains(&text) && said.contains(&remedy), "{said}");
     // The attempts have changed nothing: with the original byte the server starts.
-    bytes[at as usize + 3] ^= 0x10;
+    bytes[at + 3] ^= 0x10;
     fs::write(&segment, &bytes).unwrap();
     assert_eq!(read_back(dir.path()).len(), 30);
 }

@@ -22,7 +22,7 @@ use indicatif::HumanBytes;
 use terminal::say::{complain, say};
 
 use super::progress::Progress;
-use super::source::Source;
+use super::source::OpenSource;
 use copy::CopiedMessages;
 use link::ServerLink;
 use selection::{BackupPart, PartDefinition};
@@ -64,12 +64,13 @@ impl PartOptions {
 
 pub fn restore(
     backup: &Path,
+    open: OpenSource,
     server: &ServerOptions,
     options: &PartOptions,
 ) -> Result<(), CommandFailure> {
     let link = ServerLink::open(server)?;
     // An archive is not unpacked in the data directory, where it could raise the disk alarm.
-    let opened = Source::open(backup)?.open_read_only(&temp_dir(), &Progress::start())?;
+    let opened = open(backup)?.open_read_only(&temp_dir(), &Progress::start())?;
     let reader = BackupReader::open(opened.dir()).map_err(|error| error.to_string())?;
     let part = BackupPart::select(&reader, options)?;
     say_plan(&link, &part, options)?;

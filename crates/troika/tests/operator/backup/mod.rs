@@ -2,6 +2,7 @@
 
 mod format;
 mod interrupted;
+mod salvage;
 mod since;
 mod streams;
 

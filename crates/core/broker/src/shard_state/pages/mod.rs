@@ -17,6 +17,7 @@ mod locate;
 mod measurement;
 mod packed;
 mod rebuild;
+mod salvage;
 #[cfg(test)]
 mod tests;
 mod time;

@@ -1,0 +1,150 @@
+//! `troika inspect --repair`, and the salvage of a damaged copy.
+
+use std::path::Path;
+
+use engine::offline::{self, RepairPlan, RepairReport, RepairStep};
+use engine::{EngineError, UpgradeError, copy_marks};
+use terminal::say::{complain, say};
+
+use super::confirm;
+use crate::backup::progress::Progress;
+
+/// Whether the operator has agreed already.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Consent {
+    Given,
+    Ask,
+}
+
+/// Says what will be lost, and repairs the directory after the operator has agreed.
+pub fn repair(dir: &Path, consent: Consent) -> Result<(), String> {
+    let plan = plan(dir, &Progress::start())?;
+    say!("\n{}", preview(plan.report()).join("\n"));
+    if consent == Consent::Ask && !confirm()? {
+        return Err("nothing was changed".into());
+    }
+    let repaired = apply(dir, plan, &Progress::start())?;
+    say!("\n{}", outcome(&repaired).join("\n"));
+    let rebuilt = repaired.pages;
+    if rebuilt.lost > 0 {
+        return Err(format!(
+            "at least {} messages are no longer in the log",
+            rebuilt.lost
+        ));
+    }
+    if repaired.skipped > 0 && rebuilt.exact < rebuilt.pages {
+        return Err("messages in damaged places of the log may be missing".into());
+    }
+    Ok(())
+}
+
+/// Repairs the damaged copy that a backup or a restore has made. Its report gets the `warning`, too.
+pub fn salvage_copy(
+    dir: &Path,
+    warning: Option<String>,
+    progress: &Progress,
+) -> Result<(), String> {
+    let mut plan = plan(dir, progress)?;
+    if let Some(warning) = warning {
+        plan.warn(warning);
+    }
+    let repaired = apply(dir, plan, progress)?;
+    let lines = [causes(&repaired), losses(&repaired)].concat();
+    complain(format_args!("salvaged\n{}", lines.join("\n")));
+    Ok(())
+}
+
+fn plan(dir: &Path, progress: &Progress) -> Result<RepairPlan, String> {
+    offline::plan_repair(dir, &mut shown_by(progress)).map_err(|error| match error {
+        EngineError::RepairOnMember | EngineError::Upgrade(UpgradeError::DamagedPages) => {
+            error.to_string()
+        }
+        other => format!("this cannot be repaired: {}", other.cause()),
+    })
+}
+
+fn apply(dir: &Path, plan: RepairPlan, progress: &Progress) -> Result<RepairReport, String> {
+    copy_marks::remove_manifest(dir);
+    plan.apply(&mut shown_by(progress)).map_err(|error| {
+        let cause = error.within(dir).cause();
+        format!("{cause}; the repair has not finished, and can be repeated")
+    })
+}
+
+fn shown_by(progress: &Progress) -> impl FnMut(RepairStep, u64, u64) {
+    let mut shown = None;
+    move |step, done, total| {
+        let before = shown.replace((step, done));
+        let before = before.filter(|(last, _)| *last == step);
+        if before.is_none() {
+            let name = match step {
+                RepairStep::Survey => "searching for intact entries",
+                RepairStep::Replay => "replaying the log",
+                RepairStep::RebuildPages => "rebuilding index pages",
+                RepairStep::Write => "writing the new files",
+            };
+            progress.step(name, Some(total));
+        }
+        progress.add(done - before.map_or(0, |(_, done)| done));
+    }
+}
+
+fn preview(report: &RepairReport) -> Vec<String> {
+    let mut lines =
+        vec!["The repair keeps a copy of each damaged file, and saves the rest.".into()];
+    lines.extend(causes(report));
+    lines.extend(losses(report));
+    lines
+}
+
+fn causes(report: &RepairReport) -> Vec<String> {
+    let files = report.damage.iter().map(|damaged| match damaged.places {
+        1 => format!("  {}", damaged.cause),
+        places => format!("  {}; damaged places: {places}", damaged.cause),
+    });
+    files.collect()
+}
+
+fn losses(report: &RepairReport) -> Vec<String> {
+    let losses = &report.losses;
+    if losses.is_empty() {
+        return vec!["Nothing is lost.".into()];
+    }
+    let mut lines = vec!["What is lost:".to_owned()];
+    for queue in &losses.queues {
+        let (vhost, name, messages) = (&queue.vhost, &queue.name, queue.messages);
+        lines.push(if name.is_empty() {
+            format!("  messages whose queue is not known: {messages}")
+        } else {
+            format!("  messages of {name:?} in virtual host {vhost:?}: {messages}")
+        });
+    }
+    lines.extend(losses.notes.iter().map(|note| format!("  {note}")));
+    lines
+}
+
+fn outcome(report: &RepairReport) -> Vec<String> {
+    let kept = report.kept.iter().map(|file| {
+        if file.starts_with("pages") {
+            format!("the old page file is kept: {file}")
+        } else {
+            format!("kept: {file}")
+        }
+    });
+    let mut lines: Vec<_> = kept.collect();
+    let rebuilt = report.pages;
+    if rebuilt.pages + rebuilt.lost_history > 0 {
+        lines.push(format!(
+            "rebuilt pages: {}, exactly restored: {}, messages on the others: {}",
+            rebuilt.pages, rebuilt.exact, rebuilt.incomplete
+        ));
+    }
+    lines.push("repaired; start the server now".into());
+    if !report.losses.is_empty() {
+        lines.push("it reports the losses until you run `troika damage acknowledge`".into());
+    }
+    if report.may_restore_access {
+        lines.push("CHECK USERS AND PERMISSIONS before clients can reach it".into());
+    }
+    lines
+}
