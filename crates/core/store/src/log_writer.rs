@@ -34,7 +34,7 @@ pub(crate) struct LogWriter {
     segment_bytes: u64,
     active: ActiveSegment,
     stage: WriterStage,
-    /// The entries from `synced` on. The table gets them only with the sync, so no reader meets a page that was dropped.
+    /// The entries from `synced` on. The table gets them with the sync, so no reader meets a dropped page.
     unsynced: Vec<LogEntry>,
     /// The last of them, if it voids others.
     truncation: Option<LogTruncation>,

@@ -16,7 +16,8 @@ pub mod vhosts;
 /// The reserved parameter with the time of the last backup, in milliseconds since 1970.
 pub const LAST_BACKUP: &str = "\0backups/completed";
 
-/// The reserved parameters in which the server notes its setup and its backups. They are neither data nor a change to audit.
+/// The reserved parameters in which the server notes its setup and its backups. They are neither data nor a
+/// change to audit.
 pub(crate) const NOTES: [&str; 8] = [
     LAST_BACKUP,
     deletion_at_start::JOBS_MARK,
