@@ -74,6 +74,23 @@ tests:
         alertname: TroikaLogDamaged
         exp_alerts: []
 
+  - name: damage until it is acknowledged
+    interval: 1m
+    input_series:
+      - series: 'troika_damage_reported{instance="a"}'
+        values: "0x4 1x10 0x10"
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: TroikaDamageReported
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "Damage to the disk of a has cost data"
+              description: "`troika damage show` there names the queues. `troika damage acknowledge` ends this alert."
+      - eval_time: 20m
+        alertname: TroikaDamageReported
+        exp_alerts: []
+
   - name: a group that falls behind, and one that catches up
     interval: 1m
     input_series:

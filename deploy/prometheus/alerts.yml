@@ -65,6 +65,13 @@ groups:
           summary: "The log of {{ $labels.instance }} is damaged"
           description: "`troika status` there shows where, and what to do."
 
+      - alert: TroikaDamageReported
+        expr: troika_damage_reported == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Damage to the disk of {{ $labels.instance }} has cost data"
+          description: "`troika damage show` there names the queues. `troika damage acknowledge` ends this alert."
+
       - alert: TroikaDiskFillsUp
         expr: >-
           predict_linear(rabbitmq_disk_space_available_bytes[1h], 4 * 3600)

@@ -359,6 +359,25 @@ export interface CopyRow {
   total_bytes: number;
 }
 
+/** The losses of one node that no operator has acknowledged. */
+export interface DamageSummary {
+  /** The paths of the first files with damaged bytes. */
+  files: string[];
+  /** The sum of all queues. */
+  messages: number;
+  /** The causes, and losses other than messages. In English. */
+  notes: string[];
+  queues: DamagedQueueRow[];
+}
+
+export interface DamagedQueueRow {
+  messages: number;
+  /** Of a queue, stream or topic. Empty if it is not known. */
+  name: string;
+  /** Empty for messages that are in no queue, such as delayed ones. */
+  vhost: string;
+}
+
 /** With RabbitMQ's names. */
 export type DeadLetterReason = "expired" | "rejected" | "maxlen" | "delivery_limit";
 
@@ -737,7 +756,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "damage_reported" | "other";
 
 export interface FlowEdge {
   from: string;

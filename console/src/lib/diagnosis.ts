@@ -38,12 +38,16 @@ const PROBLEMS = [
   'certificate_broken',
   'certificate_expires',
   'bridge_fails',
+  'damage_reported',
+  'held',
   ...OF_CLUSTER,
 ] as const;
 
 export type Problem = (typeof PROBLEMS)[number];
 
-export const problemOf = ({ code }: Finding): Problem | undefined => PROBLEMS.find((one) => one === code);
+/** Damage that has cost no messages is known only by its text. */
+export const problemOf = ({ code, messages }: Finding): Problem | undefined =>
+  code === 'damage_reported' && !messages ? undefined : PROBLEMS.find((one) => one === code);
 
 const isOfCluster = (code: Finding['code']): boolean => OF_CLUSTER.some((one) => one === code);
 
@@ -78,6 +82,12 @@ export function subjectOf({
 }: Finding): { kind: Kind | 'bridge' | 'cluster' | 'disk'; name: string; href: string } | undefined {
   if (isOfCluster(code)) return { kind: 'cluster', name: t('page.cluster'), href: to(['cluster']) };
   if (isOfDisk({ code })) return { kind: 'disk', name: t('disk'), href: to(['disk']) };
+  if (code === 'damage_reported' && target)
+    return {
+      kind: 'disk',
+      name: vhost && vhost !== '/' ? `${target} (${vhost})` : target,
+      href: to(['disk']),
+    };
   if (vhost && bridge && target)
     return { kind: 'bridge', name: target, href: to(['bridges', vhost, bridge, target]) };
   if (vhost && queue) {

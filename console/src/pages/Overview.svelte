@@ -10,6 +10,7 @@
   import { t } from '../lib/words.svelte';
   import Chart from '../parts/Chart.svelte';
   import Failure from '../parts/Failure.svelte';
+  import LastBackup from '../parts/LastBackup.svelte';
   import Loading from '../parts/Loading.svelte';
   import Nodes from '../parts/Nodes.svelte';
   import Snippets from '../parts/Snippets.svelte';
@@ -113,6 +114,7 @@
       <dt>{t('consumers')}</dt>
       <dd>{count(totals && totals.consumers + (totals.group_members ?? 0))}</dd>
     </div>
+    {#if session.isMonitoring}<LastBackup />{/if}
   </dl>
 
   {#if session.isMonitoring}

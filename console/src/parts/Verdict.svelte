@@ -1,9 +1,11 @@
 <!-- Is the server healthy? If not: what, since when, and what can be done. -->
 <script lang="ts">
-  import { UNAVAILABLE, UNREACHABLE } from '../lib/api';
+  import { request, UNAVAILABLE, UNREACHABLE } from '../lib/api';
   import { diagnose, subjectOf } from '../lib/diagnosis';
   import { live } from '../lib/live.svelte';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
+  import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
   import KindMark from './KindMark.svelte';
@@ -15,6 +17,7 @@
 
   const diagnosis = live(diagnose);
   let isWhole = $state(false);
+  let isAcknowledging = $state(false);
   const found = $derived(diagnosis.data?.findings ?? []);
   const shown = $derived(isWhole ? found : found.slice(0, SHOWN_MAX));
 </script>
@@ -50,6 +53,9 @@
     {:else if others > 0}
       <p>{t('verdict.others', { count: others })}</p>
     {/if}
+    {#if session.isAdministrator && found.some(({ code }) => code === 'damage_reported')}
+      <button class="acknowledge" onclick={() => (isAcknowledging = true)}>{t('damage.acknowledge')}</button>
+    {/if}
   </section>
   <!-- No finding: it does not change the status. -->
   {#if diagnosis.data.default_passwords.length > 0}
@@ -61,6 +67,19 @@
     </p>
   {/if}
   {#if diagnosis.data.limits_met?.length}<LimitsMet rows={diagnosis.data.limits_met} />{/if}
+{/if}
+
+{#if isAcknowledging}
+  <Confirm
+    title={t('damage.acknowledge')}
+    loss={t('damage.acknowledge.loss')}
+    verb={t('damage.acknowledge')}
+    done={t('damage.acknowledged')}
+    isHarmless
+    run={() => request('DELETE', '/troika/damage')}
+    ondone={diagnosis.reload}
+    onclose={() => (isAcknowledging = false)}
+  />
 {/if}
 
 <style>
@@ -93,7 +112,10 @@
   li a:hover {
     text-decoration: underline;
   }
-  button {
+  .acknowledge {
+    margin-top: 0.5rem;
+  }
+  button.quiet {
     padding-left: 0;
   }
   p {

@@ -106,6 +106,8 @@ enum Verb {
     #[command(subcommand)]
     Table(OnServer<cli::TableVerb>),
     #[command(subcommand)]
+    Damage(OnServer<cli::DamageVerb>),
+    #[command(subcommand)]
     User(OnServer<cli::UserVerb>),
     #[command(subcommand)]
     Permission(OnServer<cli::PermissionVerb>),
@@ -249,6 +251,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Stream(verb)) => verb.run(cli::change_stream)?,
         Some(Verb::Bridge(verb)) => verb.run(cli::change_bridge)?,
         Some(Verb::Transaction(verb)) => verb.run(cli::change_transaction)?,
+        Some(Verb::Damage(verb)) => verb.run(cli::report_damage)?,
         Some(Verb::Table(verb)) => verb.run(cli::change_table)?,
         Some(Verb::Parameter(verb)) => verb.run(cli::change_parameter)?,
         Some(Verb::Hold(verb)) => verb.run(cli::change_hold)?,

@@ -165,6 +165,7 @@ impl ChangedObject {
             | ChangeRequest::CancelScheduled(_)
             | ChangeRequest::Replay(_)
             | ChangeRequest::FreeTable { .. }
+            | ChangeRequest::AcknowledgeDamage
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::Stream(_)

@@ -157,6 +157,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::LoginBackendDown | FindingCode::LoginBackendSlow => {
             "troika user check NAME".to_owned()
         }
+        FindingCode::DamageReported => "troika damage show".to_owned(),
         FindingCode::TableNearlyFull => "troika table list".to_owned(),
         FindingCode::DataOnNoVolume | FindingCode::DataUnused | FindingCode::LogDamaged => {
             return None;

@@ -117,6 +117,7 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
         | ChangeRequest::CancelScheduled(_)
         | ChangeRequest::Replay(_)
         | ChangeRequest::FreeTable { .. }
+        | ChangeRequest::AcknowledgeDamage
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }
         | ChangeRequest::SuspendListeners

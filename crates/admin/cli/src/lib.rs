@@ -12,6 +12,7 @@ mod changed;
 pub mod changes;
 pub mod cluster;
 pub mod consent;
+mod damage;
 pub mod dead_letters;
 pub mod definitions;
 mod diagnosis;
@@ -89,6 +90,7 @@ pub use changes::{
     ConnectionVerb, ExchangeVerb, QueueVerb, TopicVerb, change_connection, change_exchange,
     change_queue, change_topic,
 };
+pub use damage::{DamageVerb, report_damage};
 pub use dead_letters::{DeadLettersVerb, dead_letters};
 pub use definitions::{DefinitionsVerb, definitions, join_definitions};
 pub use diagnosis::diagnose;

@@ -221,6 +221,10 @@ impl ControlState {
                 json: to_json(&crate::tables::free(self, table, user)?),
                 messages: 0,
             }),
+            ChangeRequest::AcknowledgeDamage => Ok(ChangeResult {
+                json: to_json(&crate::damage::acknowledge(self)?),
+                messages: 0,
+            }),
             ChangeRequest::SetAlarmLimit { resource, bytes } => {
                 let change = AlarmChange::Limit(*resource, *bytes);
                 Ok(done(handle.ask(ChangeAlarm(change))?))

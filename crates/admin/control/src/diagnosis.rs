@@ -36,6 +36,7 @@ use super::queries::{
     FindNamespace, ReportDamage, ReportSpaceWait, ReportStall, TakeOverview, TakeTime,
 };
 use super::{cluster, lists};
+use crate::damage::TakeDamageReport;
 use crate::disk::{MeasureDisk, findings};
 use crate::error::ControlError;
 use crate::rabbitmq::objects::milliseconds;
@@ -96,6 +97,11 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
     found.extend(damage.map(|text| RankedFinding {
         harm: Harm::MessagesLost,
         row: Finding::new(FindingCode::LogDamaged, text),
+    }));
+    let reported = crate::damage::findings(handle.ask(TakeDamageReport)?, FINDINGS_MAX);
+    found.extend(reported.into_iter().map(|row| RankedFinding {
+        harm: Harm::MessagesLost,
+        row,
     }));
     found.extend(panics::recent(handle)?);
     let held = crate::hold::finding(&handle.ask(InAnyRole(TakeTopology))?);

@@ -18,6 +18,7 @@
 //! - [`bridges`]: shovels, upstreams and network connectors, with their status.
 //! - [`mqtt`]: sessions, subscriptions and retained messages.
 //! - [`streams`]: their publishers, consumers, groups and stored offsets, and super streams.
+//! - [`damage`]: what damage has cost this node.
 //! - [`tables`]: the tables that all users share, and who fills them.
 //! - `backups`: keeps the files of a backup while they are copied.
 //! - `settings`: the configuration in use, and certificates. `rights`: what a user may do.
@@ -44,6 +45,7 @@ pub mod bridges;
 mod change_request;
 mod changes;
 mod cluster;
+pub mod damage;
 pub(crate) mod definitions;
 mod details;
 mod diagnosis;

@@ -214,6 +214,7 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
         ChangeRequest::FreeTable { table, user } => {
             done("free table", &format!("{table} of user {user}"))
         }
+        ChangeRequest::AcknowledgeDamage => done("acknowledge damage", ""),
         ChangeRequest::SuspendListeners => done("suspend listeners", ""),
         ChangeRequest::ResumeListeners => done("resume listeners", ""),
         ChangeRequest::CloseClients { reason: _ } => done("close all connections of the node", ""),
@@ -320,6 +321,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::CommitTransaction { .. }
         | ChangeRequest::RollBackTransaction { .. }
         | ChangeRequest::FreeTable { .. }
+        | ChangeRequest::AcknowledgeDamage
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
         | ChangeRequest::CloseClients { .. }

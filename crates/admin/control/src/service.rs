@@ -396,6 +396,7 @@ impl ControlState {
                 outcome.map(|done| done.json)
             }
             ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
+            ControlRequest::Damage => result(crate::damage::show(self)),
             ControlRequest::Disk => result(disk::report(self)),
             ControlRequest::Memory => result(memory::holders(&self.handle)),
             ControlRequest::OwnDisk => result(self.handle.ask(disk::MeasureDisk)),

@@ -10,6 +10,7 @@ use api::question;
 use api::rabbitmq::{ExpiringListener, HealthCheck, MissingListeners, RabbitAlarm};
 use api::request::{AlarmResource, ListRequest, ListedObjects};
 use control::TakePanics;
+use control::damage::TakeDamageReport;
 use control::queries::{Overview, ReportDamage, TakeOverview};
 use control::rabbitmq::tls;
 use engine::clock::since_1970;
@@ -123,6 +124,7 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
     let damaged = damaged.map(|member| format!("The log of {} is damaged", member.name));
     let mut faults = damaged
         .chain(request.handle.ask(ReportDamage)?)
+        .chain(request.handle.ask(TakeDamageReport)?.sentences())
         .chain(panics);
     match faults.next() {
         Some(fault) if !has_others => reply(HealthCheck {

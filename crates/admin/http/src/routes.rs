@@ -455,6 +455,9 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/backup": get(Monitoring, troika::backup, "When the last backup was completed; nothing if none was");
     "/troika/cluster":
         get(Monitoring, troika::cluster, "Who leads, and who lags; nothing on a single node") by NodeAlone;
+    "/troika/damage":
+        get(Monitoring, troika::damage, "What damage has cost this node") by Node,
+        delete(Administrator, troika::acknowledge_damage, "Ends the alarm about that damage, and returns it") by Node;
     "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong") by Node;
     "/troika/disk": get(Monitoring, troika::disk, "What the disks hold, and the largest owners") by Node;
     "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");

@@ -5,8 +5,8 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    ChangeOutcome, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages, LastBackup,
-    MemoryHolders, MessageRow, SearchExtent, TransferOutcome,
+    ChangeOutcome, DamageSummary, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages,
+    LastBackup, MemoryHolders, MessageRow, SearchExtent, TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::{ClusterCommand, ClusterStatus};
@@ -43,6 +43,15 @@ const BODY_COPIES: usize = 3;
 
 pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
     Ok(ApiReply::json(&request.ask(&question::diagnose())?.result))
+}
+
+pub(super) fn damage(request: &ApiRequest) -> ApiResult<DamageSummary> {
+    Ok(ApiReply::json(&request.ask(&question::damage())?.result))
+}
+
+pub(super) fn acknowledge_damage(request: &ApiRequest) -> ApiResult<DamageSummary> {
+    let acknowledged = request.ask(&question::acknowledge_damage())?;
+    Ok(ApiReply::json(&acknowledged.result))
 }
 
 pub(super) fn disk(request: &ApiRequest) -> ApiResult<DiskReport> {

@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::answer::{
     AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome, ChannelRow,
-    ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, DiskReport, DiskStatus,
-    ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition, MemoryHolders,
-    MessageRow, OpenedTap, PolicyPreview, QueueRow, RightsRow, SearchExtent, SentMessage,
-    ServerStatus, SettingRow, ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow,
+    ConnectionRow, ConsumerRow, DamageSummary, DeadLetterRow, DeadLetterTotal, Diagnosis,
+    DiskReport, DiskStatus, ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition,
+    MemoryHolders, MessageRow, OpenedTap, PolicyPreview, QueueRow, RightsRow, SearchExtent,
+    SentMessage, ServerStatus, SettingRow, ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow,
     TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
@@ -164,6 +164,14 @@ pub fn diagnose() -> Question<NoRow, Diagnosis> {
 
 pub fn disk() -> Question<NoRow, DiskReport> {
     Question::new(ControlRequest::Disk)
+}
+
+pub fn damage() -> Question<NoRow, DamageSummary> {
+    Question::new(ControlRequest::Damage)
+}
+
+pub fn acknowledge_damage() -> Question<NoRow, DamageSummary> {
+    Question::new(ControlRequest::Change(ChangeRequest::AcknowledgeDamage))
 }
 
 pub fn memory() -> Question<NoRow, MemoryHolders> {

@@ -94,6 +94,8 @@ pub enum ControlRequest {
     Disk,
     /// Returns what the disk of this node holds. Members ask each other.
     OwnDisk,
+    /// Returns what damage has cost this node, as far as no operator has acknowledged it.
+    Damage,
     /// Returns who holds the memory.
     Memory,
     /// What [`ChangeRequest::FreeTable`] would do.
@@ -331,6 +333,8 @@ pub enum ChangeRequest {
         table: String,
         user: String,
     },
+    /// Ends the alarm about what damage has cost this node. Returns that.
+    AcknowledgeDamage,
     /// Changes a limit of the alarms until the next start.
     SetAlarmLimit {
         resource: AlarmResource,

@@ -107,7 +107,7 @@ named! {
     answer::{
         AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis, DiskReport,
         ConsumerRow, Explanation, FlowGraph, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
-        LastBackup, MemoryHolders, SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
+        DamageSummary, LastBackup, MemoryHolders, SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
     }
     bridge::{
         BridgeRow, PeerTestRow,

@@ -382,8 +382,8 @@ impl PageSlot {
 /// What must be read before the node can continue.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Load {
-    /// Each record is answered by [`Node::record_loaded`](crate::node::Node::record_loaded) or
-    /// [`Node::record_gone`](crate::node::Node::record_gone).
+    /// Each record is answered by [`Node::record_loaded`](crate::node::Node::record_loaded),
+    /// [`Node::record_gone`](crate::node::Node::record_gone) or [`Node::record_lost`](crate::node::Node::record_lost).
     Records(Vec<MessageRef>),
     /// Answered by [`Node::page_loaded`](crate::node::Node::page_loaded).
     Page(PageSlot),
@@ -423,6 +423,8 @@ pub struct Effects {
     pub released: Vec<MessageRef>,
     /// Pages of the volatile shard that are no longer used.
     pub freed: Vec<PageSlot>,
+    /// The queue of each volatile message that was dropped because of damage.
+    pub damaged: Vec<QueueId>,
     /// For a record of who changed what.
     pub changes: Vec<ReportedChange>,
 }
@@ -486,6 +488,11 @@ pub const INFLATED_IN_TURN_BYTES_MAX: u64 = 256 << 10;
 pub trait Records {
     /// A stored record, if it is in memory.
     fn record(&self, message: MessageRef) -> Option<&[u8]>;
+
+    /// Whether a record that is not in memory is damaged and set aside, so that readers must skip it.
+    fn is_lost(&self, _message: MessageRef) -> bool {
+        false
+    }
 
     /// A part of that record, for a socket. `None`: it must be copied.
     fn share(&self, _message: MessageRef, _part: &[u8]) -> Option<SharedBytes> {

@@ -114,6 +114,14 @@ impl RecordId {
         RecordId((shard.0 as u64) << 56 | index.0 << 12 | slot.0 as u64)
     }
 
+    pub const fn first_of(shard: LogShard) -> RecordId {
+        RecordId((shard.0 as u64) << 56)
+    }
+
+    pub const fn last_of(shard: LogShard) -> RecordId {
+        RecordId(RecordId::first_of(shard).0 | ((1 << 56) - 1))
+    }
+
     /// `None` if the number is not a valid message id.
     pub const fn from_number(number: u64) -> Option<RecordId> {
         if number >> 56 < 127 {

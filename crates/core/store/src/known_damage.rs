@@ -3,13 +3,14 @@
 use crate::api::Completion;
 use crate::error::{LoadError, REMEDY_LOG, REMEDY_PAGES, StoreError};
 use crate::ids::{PageFileSlot, SegmentKey};
+use crate::salvage::is_unreadable;
 use crate::store::Store;
 
 /// More parts are not kept. A later pass finds them again.
 const PARTS_MAX: usize = 16;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DamagedPart {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DamagedPart {
     Segment(SegmentKey),
     Page(PageFileSlot),
 }
@@ -27,7 +28,7 @@ impl DamagedPart {
 /// A segment or an index page that is not what was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownDamage {
-    part: DamagedPart,
+    pub part: DamagedPart,
     /// What is wrong, and where.
     pub cause: String,
     pub remedy: &'static str,
@@ -37,6 +38,11 @@ impl Store {
     /// In the order in which it was found.
     pub fn known_damage(&self) -> &[KnownDamage] {
         &self.damage
+    }
+
+    /// For an owner that deals with the damage. A later read finds it again.
+    pub fn take_damage(&mut self) -> Vec<KnownDamage> {
+        std::mem::take(&mut self.damage)
     }
 
     /// Gives the error the remedy that fits this store. Returns whether it is new damage.
@@ -126,7 +132,18 @@ impl Store {
     }
 }
 
+impl StoreError {
+    /// The segment that the error is about.
+    pub fn segment(&self) -> Option<SegmentKey> {
+        SegmentKey::of_file(self.file().strip_prefix("log/")?)
+    }
+
+    /// Whether the contents are damaged, or the device cannot read them.
+    pub fn is_damage(&self) -> bool {
+        self.is_corrupt() || matches!(self, StoreError::Io { source, .. } if is_unreadable(source))
+    }
+}
+
 fn segment_of(error: &StoreError) -> Option<DamagedPart> {
-    let name = error.file().strip_prefix("log/")?;
-    SegmentKey::of_file(name).map(DamagedPart::Segment)
+    error.segment().map(DamagedPart::Segment)
 }

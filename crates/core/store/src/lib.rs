@@ -19,6 +19,7 @@
 //! - [`Spill`] keeps items on disk that need no durability. It is independent of the log.
 //! - [`Store::begin_backup`] lists the files of a backup, which are copied while the log continues.
 //! - [`CheckedStore`] is a directory that was read but not changed: its owner can still refuse it.
+//! - [`Store::examine`] finds the records that damage has destroyed. The others can still be loaded.
 //! - [`rewrite()`] replaces all files with ones in which the owner's bytes have another format.
 //! - [`inspect`] reads a directory without changing it: its files, whether a start would be refused
 //!   and why, and every valid entry.
@@ -111,6 +112,7 @@ mod checkpoint;
 mod checkpoint_files;
 mod compaction;
 mod doubt;
+mod examination;
 mod file_window;
 mod floor;
 mod gathering;
@@ -164,6 +166,7 @@ pub use backup::{BackupFile, is_backup_file, seal_backup, unused_files};
 pub use backup_reader::BackupFileReader;
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};
+pub use examination::{EntryOutline, EntryOutlines, Examination, LogExaminer, LogHole};
 pub use floor::WHOLE_BYTES_DEFAULT;
 pub use format::LogEntryKind;
 pub use ids::{
@@ -173,7 +176,7 @@ pub use ids::{
 pub use inspection::{
     CheckpointRow, CheckpointSummary, Inspection, PagesRow, SegmentRow, SegmentState, inspect,
 };
-pub use known_damage::KnownDamage;
+pub use known_damage::{DamagedPart, KnownDamage};
 pub use loaded_record::{LoadedRecord, LoadedRecords, RecordBuffer};
 pub use lock::{DataDirLock, LockSuperseded};
 pub use locked_disk::LockedDisk;

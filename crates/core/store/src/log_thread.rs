@@ -64,6 +64,7 @@ pub(crate) enum StoreEvent {
     CompactionAbandoned,
     CompactionFailed(StoreError),
     Damaged(DamagedPart, StoreError),
+    Examined,
     DiskFull,
     DiskFreed,
     Fault(StoreError),

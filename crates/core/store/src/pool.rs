@@ -12,6 +12,7 @@ use crate::compaction::{CompactionProgress, SegmentCompaction, discard};
 use crate::disk::{Disk, REMOVAL_PAUSE, remove_in_pieces};
 use crate::doubt;
 use crate::error::{LoadError, StoreError};
+use crate::examination::missing;
 use crate::floor::WholeLog;
 use crate::ids::{LogIndex, LogShard, NodeId, RecordId, SegmentKey};
 use crate::key_index::{KeyIndexRequest, remove_block};
@@ -125,6 +126,10 @@ impl StorePool {
                 }
                 Err(error) => StoreEvent::Fault(error),
             },
+            StoreTask::Examine(work) => {
+                work();
+                StoreEvent::Examined
+            }
             StoreTask::Scrub(mut scrub) => {
                 let pause = scrub.slice(self);
                 return self.tasks.push_timed(StoreTask::Scrub(scrub), pause);
@@ -173,6 +178,10 @@ impl StorePool {
                 let table = self.table.lock().expect("no holder of the table panics");
                 let has_changed = table.run(&compaction.run()).is_none();
                 drop(table);
+                let lost = error
+                    .segment()
+                    .filter(|_| error.is_missing() && !has_changed);
+                let error = lost.map_or(error, missing);
                 let gone = error.is_missing() || has_changed && error.is_corrupt();
                 if !(gone || error.is_full() || error.is_corrupt()) {
                     return Err(error);
@@ -352,6 +361,7 @@ impl StorePool {
         // Files are removed in order, also after a refusal.
         match (!self.spares.has_discarded()).then(remove) {
             Some(Ok(())) => {}
+            Some(Err(error)) if error.is_missing() => {}
             Some(Err(error)) if !error.is_full() => return Err(error),
             // A plain removal needs the least space. The file has one of these names.
             Some(Err(_)) | None => {

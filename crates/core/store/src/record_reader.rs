@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 pub(crate) use self::entries::EntryRange;
 use crate::disk::Disk;
 use crate::error::{LoadError, REMEDY_LOG, StoreError};
+use crate::examination::missing;
 use crate::file_window::{LogEntryError, SegmentLocation};
 use crate::format::crc;
 use crate::ids::{NodeId, RecordId, SegmentKey};
@@ -116,10 +117,10 @@ impl RecordReader {
                 Ok(file) => *reader = Some(SegmentReader::new(self.node, &bounds, file)),
                 // The segment may have been compacted between the lookup and the opening.
                 Err(error) if error.is_missing() => {
-                    let missing = bounds.segment;
+                    let key = bounds.segment;
                     bounds = self.locate(id)?;
-                    if bounds.segment == missing {
-                        return Err(LoadError::Gone(id));
+                    if bounds.segment == key {
+                        return Err(LoadError::Failed(missing(key)));
                     }
                 }
                 Err(error) => return Err(LoadError::Failed(error)),

@@ -36,6 +36,7 @@ use crate::segment_scan::{Scanned, ScannedEntry, SegmentScan};
 use crate::sync_record::SHARD;
 pub use draft::SalvageDraft;
 pub use readable_disk::ReadableDisk;
+pub(crate) use readable_disk::{ReadableFile, is_unreadable};
 
 /// Gets the bytes that a step has handled, and all that it will handle.
 pub type SalvageProgress<'a> = dyn FnMut(u64, u64) + 'a;

@@ -8,26 +8,39 @@
 //! the wanted records are [dense](density), reads grow to 64 KB and the kernel reads ahead. So reads
 //! cost at most twice the wanted bytes, plus the heads of their entries and 12 KB for each record.
 //!
+//! Damage costs only the records that it hits. A walk continues at the next valid header, and one wrong bit in a header
+//! or in the heads is corrected. A record is never corrected: its checksum has the last word.
+//!
 //! Caveat: in a segment without a seek table, the walk to a small entry reads up to 64 KB.
 
 mod density;
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use self::density::{CHUNK_BYTES, ReadDensity};
 use crate::disk::{Disk, DiskFile, ReadAhead};
 use crate::error::StoreError;
-use crate::file_window::{FileWindow, SegmentLocation};
-use crate::format::{LOG_ENTRY_HEADER_BYTES, LogEntryHeader, crc};
+use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
+use crate::format::{LOG_ENTRY_HEADER_BYTES, LOG_ENTRY_MAGIC, LogEntryHeader, LogEntryKind, crc};
 use crate::ids::{LogIndex, LogShard, NodeId, SegmentKey};
 use crate::log_entry::{RecordHead, RecordHeads};
 use crate::record_reader::{corrupt, refuse};
-use crate::segment::{BLOCK_BYTES, EntryBounds, SeekTable, StoredSeekRows};
+use crate::salvage::ReadableFile;
+use crate::segment::{BLOCK_BYTES, EntryBounds, POINT_BYTES, SeekTable, StoredSeekRows};
+use crate::wrong_bit::{mended_header, wrong_bit};
+
+/// A wanted entry begins within this distance of its seek point, even with a mark after each entry.
+const DAMAGE_SKIPPED_BYTES_MAX: u64 = 4 * POINT_BYTES;
+
+/// An entry header and its offset.
+type FoundHeader = (u64, LogEntryHeader);
 
 /// An open segment that successive readers share, with the density of their reads.
 pub(crate) struct SharedSegmentFile {
-    file: Arc<dyn DiskFile>,
+    file: Arc<ReadableFile>,
     density: Mutex<ReadDensity>,
 }
 
@@ -36,8 +49,22 @@ impl SharedSegmentFile {
         let name = key.file();
         let file = disk.open(&name).map_err(StoreError::io(&name, "open"))?;
         file.set_read_ahead(ReadAhead::Off);
-        let density = Mutex::default();
+        let (file, density) = (Arc::new(ReadableFile::new(file, name)), Mutex::default());
         Ok(Arc::new(SharedSegmentFile { file, density }))
+    }
+
+    /// Fails if neither end of the segment can be read. Then the device has failed, and the data may come back.
+    pub fn check_device(&self, key: SegmentKey, end: u64) -> Result<(), StoreError> {
+        let read = |offset| self.file.file.read_at(&mut [0], offset);
+        let read = read(0).or_else(|_| read(end.saturating_sub(1)));
+        read.map(drop).map_err(StoreError::io(&key.file(), "read"))
+    }
+
+    /// Unchecked, and fewer if the file ends before.
+    pub fn bytes(&self, key: SegmentKey, offsets: Range<u64>) -> Result<Vec<u8>, StoreError> {
+        let count = (offsets.end - offsets.start) as usize;
+        let read = self.file.read_new(count, offsets.start);
+        read.map_err(StoreError::io(&key.file(), "read"))
     }
 
     fn note(&self, offset: u64, bytes: u64, records: u64) -> ReadAhead {
@@ -63,15 +90,19 @@ pub(crate) struct RecordExtent {
 /// The header and the verified heads of an entry.
 pub(crate) struct EntryHeads<'a> {
     pub header: LogEntryHeader,
-    heads: &'a [u8],
+    heads: Cow<'a, [u8]>,
     records_offset: u64,
 }
 
 impl EntryHeads<'_> {
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.heads.into_owned()
+    }
+
     /// The records by ascending slot. They lie in the file without gaps.
     pub fn records(&self) -> impl Iterator<Item = (RecordHead<'_>, RecordExtent)> {
         let mut offset = self.records_offset;
-        RecordHeads { rest: self.heads }.map(move |head| {
+        RecordHeads { rest: &self.heads }.map(move |head| {
             let extent = RecordExtent {
                 slot: head.slot.number(),
                 offset,
@@ -120,17 +151,94 @@ impl SegmentReader {
         };
         let end = offset + u64::from(header.length);
         self.last = Some((bounds.shard, bounds.index, end));
+        self.heads(offset, header).map(Some)
+    }
+
+    /// The heads of the entry at `offset`.
+    pub fn heads(
+        &mut self,
+        offset: u64,
+        header: LogEntryHeader,
+    ) -> Result<EntryHeads<'_>, StoreError> {
         let start = offset + LOG_ENTRY_HEADER_BYTES as u64;
         let heads = self.window.bytes(start, header.heads_bytes as usize)?;
-        let Some(heads) = heads.filter(|heads| crc(heads) == header.heads_crc) else {
+        let Some(heads) = heads.and_then(|heads| verified(heads, header.heads_crc)) else {
             let what = "the checksum of the message heads is wrong";
             return Err(corrupt(&self.at, start, what));
         };
-        Ok(Some(EntryHeads {
+        Ok(EntryHeads {
             header,
             heads,
             records_offset: start + u64::from(header.heads_bytes) + u64::from(header.facts_bytes),
+        })
+    }
+
+    /// The facts of the entry at `offset`.
+    pub fn facts(&mut self, offset: u64, header: &LogEntryHeader) -> Result<Vec<u8>, StoreError> {
+        let start = offset + LOG_ENTRY_HEADER_BYTES as u64 + u64::from(header.heads_bytes);
+        let facts = self.window.bytes(start, header.facts_bytes as usize)?;
+        let facts = facts.filter(|facts| crc(facts) == header.facts_crc);
+        let wrong = || corrupt(&self.at, start, "the checksum of the facts is wrong");
+        facts.map(<[u8]>::to_vec).ok_or_else(wrong)
+    }
+
+    /// The first header that begins at these offsets, and the damage before it. An entry must begin at the first one.
+    #[inline]
+    pub fn next_header(
+        &mut self,
+        offsets: Range<u64>,
+    ) -> Result<(Option<FoundHeader>, Option<StoreError>), StoreError> {
+        let offset = offsets.start;
+        if offsets.is_empty() {
+            return Ok((None, None));
+        }
+        match self.at.header(&mut self.window, offset) {
+            Ok((header, _)) => Ok((Some((offset, header)), None)),
+            Err(LogEntryError::Bad(what)) => match self.corrected_header(offset)? {
+                Some(header) => Ok((Some((offset, header)), None)),
+                None => {
+                    let damage = corrupt(&self.at, offset, what);
+                    Ok((self.search_header(offsets)?, Some(damage)))
+                }
+            },
+            Err(broken) => Err(refuse(&self.at, offset, broken)),
+        }
+    }
+
+    #[cold]
+    fn corrected_header(&mut self, offset: u64) -> Result<Option<LogEntryHeader>, StoreError> {
+        let bytes = self.window.bytes(offset, LOG_ENTRY_HEADER_BYTES)?;
+        let corrected = bytes.and_then(mended_header);
+        let corrected = corrected.and_then(|(header, byte)| byte.and(Some(header)));
+        Ok(corrected.filter(|header| {
+            header.belongs(self.at.node, self.at.key, self.at.base + offset)
+                && header.sections_length() == u64::from(header.length)
+                && header.index().is_some()
+                && LogEntryKind::from_disk(header.kind).is_some()
         }))
+    }
+
+    #[cold]
+    fn search_header(&mut self, offsets: Range<u64>) -> Result<Option<FoundHeader>, StoreError> {
+        let mut start = offsets.start;
+        while start < offsets.end {
+            let count = (offsets.end - start).min(CHUNK_BYTES) as usize;
+            let chunk = self.window.copy(start, count)?;
+            for at in memchr::memmem::find_iter(&chunk, &LOG_ENTRY_MAGIC) {
+                let offset = start + at as u64;
+                match self.at.header(&mut self.window, offset) {
+                    Ok((header, _)) => return Ok(Some((offset, header))),
+                    Err(LogEntryError::Failed(error)) => return Err(error),
+                    // The body of a message can look like anything.
+                    Err(LogEntryError::Bad(_) | LogEntryError::Unknown(_)) => {}
+                }
+            }
+            if chunk.len() < count {
+                break;
+            }
+            start += count as u64;
+        }
+        Ok(None)
     }
 
     /// One or more adjacent records in a buffer of their own, which is shorter if the file ends
@@ -177,26 +285,29 @@ impl SegmentReader {
     }
 
     /// Walks the entry headers up to the wanted one.
-    fn walk(&mut self, bounds: &EntryBounds) -> Result<Option<(u64, LogEntryHeader)>, StoreError> {
+    fn walk(&mut self, bounds: &EntryBounds) -> Result<Option<FoundHeader>, StoreError> {
         let start = self.walk_start(bounds);
-        let mut offset = start;
-        while offset < bounds.end {
+        // The damage since the last entry of the shard.
+        let (mut offset, mut damage) = (start, None);
+        loop {
             if offset > start + 2 * BLOCK_BYTES {
                 // A long walk would otherwise wait for the disk at each block.
                 self.window.grow_up_to(CHUNK_BYTES as usize);
             }
-            let header = self.at.header(&mut self.window, offset);
-            let (header, _) = header.map_err(|broken| refuse(&self.at, offset, broken))?;
+            let end = bounds.end.min(offset + DAMAGE_SKIPPED_BYTES_MAX);
+            let (found, skipped) = self.next_header(offset..end)?;
+            damage = damage.or(skipped);
+            let Some((at, header)) = found else { break };
             if header.shard == bounds.shard.number() {
                 match header.index.cmp(&bounds.index.number()) {
-                    Ordering::Less => {}
-                    Ordering::Equal => return Ok(Some((offset, header))),
-                    Ordering::Greater => return Ok(None),
+                    Ordering::Less => damage = None,
+                    Ordering::Equal => return Ok(found),
+                    Ordering::Greater => break,
                 }
             }
-            offset += u64::from(header.length);
+            offset = at + u64::from(header.length);
         }
-        Ok(None)
+        damage.map_or(Ok(None), Err)
     }
 
     fn walk_start(&mut self, bounds: &EntryBounds) -> u64 {
@@ -224,4 +335,15 @@ impl SegmentReader {
         (header.shard == bounds.shard.number() && header.index <= bounds.index.number())
             .then_some(offset)
     }
+}
+
+/// The bytes with this checksum, if at most one of their bits is wrong.
+#[inline]
+fn verified(bytes: &[u8], sum: u32) -> Option<Cow<'_, [u8]>> {
+    if crc(bytes) == sum {
+        return Some(Cow::Borrowed(bytes));
+    }
+    let (bit, mut corrected) = (wrong_bit(bytes, sum)?, bytes.to_vec());
+    corrected[bit / 8] ^= 1 << (bit % 8);
+    Some(Cow::Owned(corrected))
 }

@@ -6,6 +6,7 @@ mod checkpoint_pace;
 mod compaction;
 mod completions;
 mod driver;
+mod examination;
 mod member_writer;
 mod replication;
 mod search;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::checkpoint::CheckpointFile;
 use crate::compaction::SegmentCompaction;
+use crate::examination::ExaminationTask;
 use crate::ids::{LogIndex, LogShard, PageFileSlot, RecordId, SegmentKey, WriteNumber};
 use crate::key_index::{KeyIndex, KeyIndexRequest};
 use crate::loaded_record::LoadedRecord;
@@ -57,6 +58,8 @@ pub(crate) enum StoreTask {
     SyncPages,
     /// Remove the file `log/doubt`.
     EndDoubt,
+    /// The owner's work on damage.
+    Examine(ExaminationTask),
     /// Read the next slice.
     Scrub(Box<LogScrub>),
 }

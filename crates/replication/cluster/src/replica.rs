@@ -6,6 +6,7 @@ mod doubt;
 mod election;
 mod following;
 mod handover;
+mod inquiry;
 mod kept_log;
 mod lead;
 mod log_state;
@@ -439,6 +440,7 @@ impl Replica {
         self.note_attendance();
         self.tell_witnesses_of_members();
         self.watch_damage(store);
+        self.watch_inquiry();
         self.watch_full_disk(store);
     }
 

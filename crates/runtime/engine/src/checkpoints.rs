@@ -24,6 +24,7 @@ impl BrokerEngine {
             return;
         }
         self.expire_backup(now);
+        self.contain_damage(now);
         let store = &mut self.records.store;
         if self
             .cleaner
@@ -46,7 +47,9 @@ impl BrokerEngine {
             self.cleaner.plan_again();
         }
         let store = &mut self.records.store;
-        let is_wanted = (self.node.wants_checkpoint() || self.node.is_preparing_checkpoint())
+        let is_wanted = (self.node.wants_checkpoint()
+            || self.node.is_preparing_checkpoint()
+            || self.damage.wants_checkpoint)
             && store.can_checkpoint();
         let frees_space = self
             .cleaner
@@ -75,7 +78,8 @@ impl BrokerEngine {
         let replay = store.checkpoint_due().map(|at| Millis(at.0));
         let deadlines = replay
             .into_iter()
-            .chain(self.cleaner.deadline(&self.node, store));
+            .chain(self.cleaner.deadline(&self.node, store))
+            .chain(self.damage.deadline());
         deadlines.min().filter(|_| !self.is_witness())
     }
 
@@ -118,6 +122,7 @@ impl BrokerEngine {
             store.uncache_unneeded(SHARD, low_water);
         }
         self.checkpointed = at;
+        self.damage.wants_checkpoint = false;
         self.cleaner.checkpoint_begun(at, store, now);
         let replica = self.member.as_ref().map(|member| &member.replica);
         let term = replica.map_or(store.last_term(SHARD), |replica| {

@@ -1,11 +1,20 @@
-//! Damaged data of a member. A single node must be repaired or restored; a member copies the data of another.
+//! Damaged data. A member copies the data of another. What no other node has is [set aside](containment).
+
+mod census;
+mod containment;
+mod inquiry;
+mod page_mending;
+mod record_ranges;
+mod report_file;
 
 use std::path::Path;
 use std::sync::Arc;
 
 use cluster::{Replica, ReplicaError};
-use store::{LoadError, NodeId, SimDisk, Store, StoreError, StoreOptions, StoreWaker};
+use store::{NodeId, SimDisk, Store, StoreError, StoreOptions, StoreWaker};
 
+pub(crate) use self::containment::DamageContainment;
+pub(crate) use self::record_ranges::RecordRanges;
 use crate::cleaning::CompactionEnd;
 use crate::clock::Clock;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};
@@ -18,10 +27,7 @@ impl EngineError {
     pub fn is_member_damage(&self, data_dir: &Path) -> bool {
         match self {
             EngineError::MemberFileMissing => true,
-            EngineError::Store(error)
-            | EngineError::Load {
-                reason: LoadError::Failed(error),
-            } => error.is_corrupt() && offline::is_member(data_dir),
+            EngineError::Store(error) => error.is_corrupt() && offline::is_member(data_dir),
             EngineError::Page { .. } => offline::is_member(data_dir),
             EngineError::Replica(ReplicaError::NoMembers | ReplicaError::ForeignRecord(_)) => true,
             _ => false,
@@ -39,45 +45,37 @@ impl EngineError {
 }
 
 impl BrokerEngine {
-    /// What the operator of a single node must know about damage, as sentences. A member tells that in the status
-    /// of its cluster.
+    /// What the operator of a single node must know about damage besides the [report](Self::damage_report), as
+    /// sentences. A member tells that in the status of its cluster.
     pub fn damage_alarms(&self) -> Vec<String> {
         if self.member.is_some() {
             return Vec::new();
         }
-        let store = &self.records.store;
-        let cut = store
-            .cut_end()
-            .map(|cut| format!("{cut}. Check the disk; this alarm lasts until the next start"));
-        let known = store.known_damage().iter();
-        let known = known.map(|known| format!("{}; {}", known.cause, known.remedy));
-        cut.into_iter().chain(known).collect()
+        let cut = self.records.store.cut_end();
+        let cut =
+            cut.map(|cut| format!("{cut}. Check the disk; this alarm lasts until the next start"));
+        cut.into_iter().chain(self.uncontained_damage()).collect()
     }
 
-    /// Whether this node knows of damage that is not healed.
+    /// Whether this node knows of damage that is neither healed nor set aside.
     pub(crate) fn is_damaged(&self) -> bool {
-        let store = &self.records.store;
-        let is_cut = self
-            .replica()
-            .map_or(store.cut_end().is_some(), Replica::is_in_doubt);
-        is_cut || !store.known_damage().is_empty()
+        match self.replica() {
+            Some(replica) => replica.is_in_doubt() || !self.records.store.known_damage().is_empty(),
+            None => !self.damage_alarms().is_empty(),
+        }
     }
 
-    /// A member that cannot read a message keeps its vote, if another one can serve that message.
-    pub(crate) fn record_unreadable(&mut self, error: StoreError) -> Result<(), EngineError> {
+    /// Whether this member may leave a read to one without damage.
+    fn gives_way_for_damage(&mut self) -> bool {
         let gives_way =
             |replica: &mut Replica, store: &mut Store| replica.gives_way_for_damage(store);
-        if error.is_corrupt() && self.with_replica(gives_way) == Some(true) {
-            tracing::error!("a message cannot be read: {error}");
-            return Ok(());
-        }
-        let reason = LoadError::Failed(error);
-        Err(EngineError::Load { reason })
+        self.with_replica(gives_way) == Some(true)
     }
 
     /// The store has noted any damage.
     pub(crate) fn compaction_failed(&mut self, error: StoreError) {
-        tracing::warn!("segments not compacted: {error}");
+        tracing::warn!("segments not compacted: {}", error.cause());
+        self.take_known_damage();
         let end = if error.is_full() {
             CompactionEnd::OutOfSpace
         } else {

@@ -4,11 +4,13 @@
 //! ```text
 //! damaged/report.json               what no operator has acknowledged
 //! damaged/acknowledged-<ms>.json    an earlier report
+//! damaged/counted.json              the records that a running server has counted
 //! damaged/<any other name>          damaged bytes, which only the operator deletes
 //! ```
 //!
 //! Caveat: the report has no checksum. One that is no longer JSON is kept, and the next report says so.
 
+use std::fmt;
 use std::io::{self, IoSlice};
 
 use serde::{Deserialize, Serialize};
@@ -48,15 +50,27 @@ pub struct DamagedQueue {
     pub messages: u64,
 }
 
+impl fmt::Display for DamagedQueue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.messages {
+            1 => f.write_str("1 damaged message")?,
+            messages => write!(f, "{messages} damaged messages")?,
+        }
+        match (self.name.as_str(), self.vhost.as_str()) {
+            ("", _) => {}
+            (kind, "") => write!(f, " {kind}")?,
+            (name, vhost) => write!(f, " of {name:?} in {vhost:?}")?,
+        }
+        let verb = if self.messages == 1 { "was" } else { "were" };
+        write!(f, " {verb} set aside")
+    }
+}
+
 impl DamageReport {
     /// The report that no operator has acknowledged; empty if there is none.
     pub fn read(disk: &dyn Disk) -> DamageReport {
-        let read = disk.open(REPORT).and_then(|file| {
-            let bytes = file.len()?.min(REPORT_BYTES_MAX);
-            file.read_new(bytes as usize, 0)
-        });
         let mut report = DamageReport::default();
-        let reason = match read {
+        let reason = match read_file(disk, REPORT) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return report,
             Err(error) => error.to_string(),
             Ok(bytes) => match serde_json::from_slice(&bytes) {
@@ -81,6 +95,12 @@ impl DamageReport {
     pub fn messages(&self) -> u64 {
         let counts = self.queues.iter().map(|queue| queue.messages);
         counts.fold(0, u64::saturating_add)
+    }
+
+    /// One for each queue, and then the notes.
+    pub fn sentences(&self) -> Vec<String> {
+        let queues = self.queues.iter().map(DamagedQueue::to_string);
+        queues.chain(self.notes.iter().cloned()).collect()
     }
 
     /// Adds lost messages to the row of a queue.
@@ -145,7 +165,12 @@ fn add_line(lines: &mut Vec<String>, line: String) {
     }
 }
 
-fn replace(disk: &dyn Disk, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn read_file(disk: &dyn Disk, name: &str) -> io::Result<Vec<u8>> {
+    let file = disk.open(name)?;
+    file.read_new(file.len()?.min(REPORT_BYTES_MAX) as usize, 0)
+}
+
+pub(crate) fn replace(disk: &dyn Disk, name: &str, bytes: &[u8]) -> io::Result<()> {
     disk.create_dir(DIRECTORY)?;
     remove_if_there(disk, DRAFT)?;
     let file = disk.create(DRAFT)?;

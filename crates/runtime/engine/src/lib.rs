@@ -15,7 +15,7 @@
 //!   space that is reserved for settlements. If that is used up, too, the process stops. Messages
 //!   that it moves itself take only a part of that space.
 //! - A message that is no longer in the log when it is read back is skipped: it was settled in the
-//!   meantime.
+//!   meantime, or is set aside as damaged (`damage`).
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -114,6 +114,7 @@ pub struct BrokerEngine {
     found_earlier_data: bool,
     records: StoredRecords,
     cleaner: LogCleaner,
+    damage: damage::DamageContainment,
     backup: Option<RunningBackup>,
     effects: Effects,
     next_tag: u64,
@@ -387,7 +388,10 @@ impl BrokerEngine {
         if self.can_close() && !self.waits {
             self.checkpoint(now);
         }
-        Ok(self.records.store.close()?)
+        let examiner = self.records.store.examiner();
+        self.records.store.close()?;
+        self.damage.close(&examiner, now);
+        Ok(())
     }
 
     /// The changes that were reported since the last call.
@@ -449,21 +453,16 @@ impl Engine for BrokerEngine {
                 }
                 Completion::PageLoaded { tag, slot, page } => {
                     must_advance = true;
-                    if self.cleaner.awaits_page(tag) {
-                        let slot = from_store(slot).0;
-                        let taken = self.cleaner.page_loaded(tag, page, &self.node);
-                        taken.map_err(|reason| EngineError::Page { slot, reason })?;
-                    } else {
-                        let page = page.map_err(|reason| EngineError::Load { reason })?;
-                        self.page_loaded(from_store(slot), &page)?;
-                    }
+                    self.stored_page_loaded((tag, from_store(slot)), page)?;
                 }
                 Completion::Found { tag, found } => {
                     must_advance = true;
                     self.search_finished(tag, found);
+                    self.take_known_damage();
                 }
                 Completion::KeyIndexFailed(error) => {
                     tracing::warn!(%error, "a part of the key index could not be made");
+                    self.take_known_damage();
                 }
                 Completion::Checkpointed => {
                     tracing::debug!("checkpoint written");
@@ -496,7 +495,7 @@ impl Engine for BrokerEngine {
                     self.compaction_failed(error);
                     must_advance = true;
                 }
-                Completion::Damaged(error) => tracing::error!("{error}"),
+                Completion::Damaged(error) => self.damage_found(&error),
                 Completion::DiskFull => {
                     tracing::error!(
                         "the disk is full: new persistent messages are refused, consumers continue"
@@ -515,7 +514,7 @@ impl Engine for BrokerEngine {
                 Completion::Fault(error) => return Err(error.into()),
             }
         }
-        Ok(must_advance)
+        Ok(self.complete_damage_steps() || must_advance)
     }
 
     fn has_work(&self) -> bool {
@@ -599,6 +598,9 @@ impl Engine for BrokerEngine {
         }
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);
+        }
+        if !self.effects.damaged.is_empty() {
+            self.report_dropped();
         }
         let memory_limit_bytes = self.node.topology().memory().limit_bytes();
         self.records.conversions.advance(now, memory_limit_bytes);

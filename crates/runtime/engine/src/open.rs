@@ -105,6 +105,7 @@ impl BrokerEngine {
         let owner = getrandom::u64()?;
         engine.records.conversions = LargeConversions::new(Arc::clone(&wake));
         engine.records.volatile = VolatileRecords::new(disk, owner, sizes, Some(wake));
+        engine.read_damage_report();
         Ok(engine)
     }
 
@@ -116,6 +117,7 @@ impl BrokerEngine {
     ) -> Result<BrokerEngine, EngineError> {
         let mut engine = BrokerEngine::recover_checked(settings, checked, None, Duration::ZERO)?;
         engine.begin_lead(now(engine.last_time()));
+        engine.read_damage_report();
         Ok(engine)
     }
 
@@ -186,6 +188,7 @@ impl BrokerEngine {
             store,
             volatile: VolatileRecords::in_memory(),
             loaded: HashMap::new(),
+            lost: Default::default(),
             conversions: LargeConversions::default(),
         };
         let disk_bytes = sizes::disk_bytes(&settings.data_dir);
@@ -198,6 +201,7 @@ impl BrokerEngine {
             member,
             records,
             cleaner,
+            damage: Default::default(),
             backup: None,
             effects: Effects::default(),
             next_tag: 0,

@@ -1,5 +1,7 @@
 //! Reads records and pages back that are no longer in memory, and passes them to the node.
 
+use std::sync::Arc;
+
 use broker::event::{Load, PageSlot};
 use broker::id::{MessageRef, ShardId};
 use store::{LoadError, LoadedRecord, RecordId};
@@ -41,8 +43,7 @@ impl BrokerEngine {
         id: RecordId,
         record: Result<LoadedRecord, LoadError>,
     ) -> Result<(), EngineError> {
-        let message = MessageRef::from_u64(id.number());
-        let message = message.expect("the store names messages as the broker does");
+        let message = message_of(id);
         match record {
             Ok(record) => {
                 self.records.loaded.insert(message, record);
@@ -51,11 +52,33 @@ impl BrokerEngine {
             }
             Err(LoadError::Gone(_)) => {
                 // Settled in the meantime, or a client asked for an id that never existed.
-                self.node.record_gone(message);
+                if self.may_be_gone(id) {
+                    self.node.record_gone(message);
+                }
                 Ok(())
             }
-            Err(LoadError::Failed(error)) => self.record_unreadable(error),
+            Err(LoadError::Failed(error)) => self.record_unreadable(id, error),
         }
+    }
+
+    /// Passes a page of the page file to the part that has asked for it.
+    pub(super) fn stored_page_loaded(
+        &mut self,
+        (tag, slot): (u64, PageSlot),
+        page: Result<Arc<[u8]>, LoadError>,
+    ) -> Result<(), EngineError> {
+        if self.damage.awaits_page(tag) {
+            return self.page_for_damage_loaded((tag, slot), page.ok());
+        }
+        if let Err(LoadError::Failed(error)) = &page {
+            self.page_unreadable(slot, error);
+        }
+        if self.cleaner.awaits_page(tag) {
+            let taken = self.cleaner.page_loaded(tag, page, &self.node);
+            let slot = slot.0;
+            return taken.map_err(|reason| EngineError::Page { slot, reason });
+        }
+        page.map_or(Ok(()), |page| self.page_loaded(slot, &page))
     }
 
     /// Passes volatile records and pages that were read back to the node. `true`: the node must be
@@ -84,4 +107,8 @@ impl BrokerEngine {
                 reason,
             })
     }
+}
+
+pub(crate) fn message_of(id: RecordId) -> MessageRef {
+    MessageRef::from_u64(id.number()).expect("the store names messages as the broker does")
 }

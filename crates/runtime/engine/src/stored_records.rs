@@ -14,6 +14,7 @@ use broker::timeline::MessageIdentity;
 use store::{LoadedRecord, RecordId, Store};
 
 use crate::conversions::LargeConversions;
+use crate::damage::RecordRanges;
 use crate::volatile::VolatileRecords;
 
 /// The records that are in memory.
@@ -23,6 +24,8 @@ pub(crate) struct StoredRecords {
     /// Records that were read back. They stay for one step, and while the node awaits them, whatever the
     /// budgets of the caches.
     pub loaded: HashMap<MessageRef, LoadedRecord>,
+    /// Records that are damaged and set aside.
+    pub lost: RecordRanges,
     pub conversions: LargeConversions,
 }
 
@@ -51,6 +54,10 @@ impl StoredRecords {
 impl Records for StoredRecords {
     fn record(&self, message: MessageRef) -> Option<&[u8]> {
         (self.cached_record(message)).or_else(|| self.conversions.record(message))
+    }
+
+    fn is_lost(&self, message: MessageRef) -> bool {
+        RecordId::from_number(message.as_u64()).is_some_and(|id| self.lost.contains(id))
     }
 
     fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {

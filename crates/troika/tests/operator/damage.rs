@@ -1,12 +1,17 @@
 //! Damaged logs of a cluster's members, and of a single node.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::process::Signal;
+
+use crate::bridges::{add_user, metrics};
 use crate::control::{done, json, troika};
 use crate::http::{GUEST, call, start};
+use crate::server::OperatorServer;
 use crate::two_machines::SmallCluster;
 use crate::verdict::finding;
 
@@ -176,4 +181,92 @@ fn a_single_node_tells_a_damaged_end_from_a_torn_write() {
     assert!(text.contains("may have held confirmed messages"), "{text}");
     assert_eq!(alarms(api), 503);
     assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 1);
+}
+
+/// After an orderly stop, a start replays nothing, and so has no message in memory.
+fn stop(server: &mut OperatorServer) {
+    server.process.signal(Signal::TERM);
+    assert!(server.process.wait().success(), "{}", server.log());
+}
+
+#[test]
+fn a_damaged_message_is_set_aside_and_reported_until_it_is_acknowledged() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    done(dir, "queue declare orders");
+    for body in ["first-order", "second-order", "third-order"] {
+        done(dir, &format!("send queue://orders --body {body}"));
+    }
+    stop(&mut server);
+    let (mut server, _) = start(dir);
+    overwrite(dir, "second-order", b"S");
+    let peeked = done(dir, "queue peek orders");
+    assert!(peeked.contains("third-order") && !peeked.contains("econd"));
+    let received = done(dir, "receive orders --count 2");
+    assert_eq!(received, "first-order\nthird-order\n");
+    let sentence = "1 damaged message of \"orders\" in \"/\" was set aside";
+    server.says(sentence);
+    let kept = json(dir, "damage show")["files"][0].clone();
+    let kept = fs::read(dir.join(kept.as_str().unwrap())).unwrap();
+    assert!(kept.windows(12).any(|it| it == b"Second-order"));
+    stop(&mut server);
+
+    overwrite(dir, "Second-order", b"s");
+    let (mut server, api) = start(dir);
+    server.says(sentence);
+    assert_eq!(finding(dir, "damage_reported")["text"], sentence);
+    assert!(done(dir, "damage show").starts_with("orders in /: 1 set aside\n"));
+    let series = "troika_damaged_messages{vhost=\"/\",queue=\"orders\"} 1\n";
+    let page = metrics(dir, "");
+    assert!(page.contains(series) && page.contains("troika_damage_reported 1\n"));
+    let alarms = |api| call(api, GUEST, "GET", "/health/checks/alarms", "").status;
+    assert_eq!(alarms(api), 503);
+    let route = |login: &str, method| call(api, login, method, "/troika/damage", "");
+    let watcher = add_user(api, "watcher", "monitoring", ".*");
+    let manager = add_user(api, "manager", "management", ".*");
+    assert_eq!(route(&manager, "GET").status, 401);
+    assert_eq!(route(&watcher, "DELETE").status, 401);
+    assert_eq!(route(&watcher, "GET").json()["messages"], 1);
+    assert_eq!(route(GUEST, "DELETE").json()["queues"][0]["name"], "orders");
+    stop(&mut server);
+    let (_server, api) = start(dir);
+    assert_eq!(alarms(api), 200);
+    assert!(metrics(dir, "").contains("troika_damage_reported 0\n"));
+    assert!(done(dir, "damage acknowledge").contains("no damage"));
+}
+
+#[test]
+fn a_cluster_sets_aside_only_what_no_member_has() {
+    let mut cluster = SmallCluster::new(3);
+    for node in 0..3 {
+        cluster.configure(node, "voter", 3, SCRUB_OFTEN);
+        cluster.start(node);
+    }
+    let [leader, ..] = whole(&cluster);
+    done(&cluster.dir(leader), "queue declare orders");
+    for body in ["order-lost", "order-0", "order-1", "order-2"] {
+        let send = format!("send queue://orders --body {body}");
+        done(&cluster.dir(leader), &send);
+    }
+    cluster.servers.iter_mut().flatten().for_each(stop);
+    (0..3).for_each(|node| cluster.start(node));
+    whole(&cluster);
+    // Each of the other messages stays intact on one member.
+    for node in 0..3 {
+        let others = [1, 2].map(|later| format!("order-{}", (node + later) % 3));
+        for body in ["order-lost", &others[0], &others[1]] {
+            overwrite(&cluster.dir(node), body, b"O");
+        }
+    }
+    let mut received = BTreeSet::new();
+    cluster.until("the intact messages are delivered", || {
+        let output = troika(&cluster.dir(0), "receive orders --all --timeout 2");
+        let bodies = String::from_utf8(output.stdout).unwrap();
+        received.extend(bodies.lines().map(str::to_owned));
+        (received.len() >= 3).then_some(())
+    });
+    assert_eq!(Vec::from_iter(received), ["order-0", "order-1", "order-2"]);
+    let lost = |node| json(&cluster.dir(node), "damage show")["messages"].as_u64();
+    assert_eq!((0..3).map(lost).sum::<Option<u64>>(), Some(1));
 }

@@ -20,6 +20,7 @@ impl RequestPlace {
             | ControlRequest::Node
             | ControlRequest::Affiliation(_)
             | ControlRequest::Diagnose
+            | ControlRequest::Damage
             | ControlRequest::Disk
             | ControlRequest::OwnDisk
             | ControlRequest::ReadLog { .. }
@@ -102,6 +103,7 @@ impl RequestPlace {
         match change {
             ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
+            | ChangeRequest::AcknowledgeDamage
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
             | ChangeRequest::CloseClients { .. }

@@ -21,6 +21,7 @@ mod activemq;
 mod bridges;
 mod catalog;
 mod cluster;
+mod damage;
 mod disk;
 mod family;
 mod limits;

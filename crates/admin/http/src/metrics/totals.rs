@@ -70,6 +70,7 @@ pub(super) fn write_totals(
 /// The log, the alarms and the cluster, as every node reports them.
 pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     write_log(scrape, out)?;
+    super::damage::write(scrape, out)?;
     super::disk::write(scrape, out)?;
     // A witness has no topology.
     if !scrape.cluster.as_ref().is_some_and(|it| it.is_witness) {
@@ -197,7 +198,8 @@ fn write_drops(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
 /// The log has the figures of a Raft log, without elections.
 fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     let log = &scrape.log;
-    let help = "1 while this node knows of damage to its log that is not healed, else 0";
+    let help =
+        "1 while this node knows of damage to its log that is neither healed nor set aside, else 0";
     out.gauge((OWN, "log_damaged"), help, f64::from(log.is_damaged))?;
     out.counter(
         (OWN, "checkpoints_total"),

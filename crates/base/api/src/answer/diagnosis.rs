@@ -183,6 +183,8 @@ pub enum FindingCode {
     DataOnNoVolume,
     DataUnused,
     LogDamaged,
+    /// Damage has cost `messages` of `target`, or what the text says.
+    DamageReported,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

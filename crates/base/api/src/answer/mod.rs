@@ -9,6 +9,7 @@
 
 mod change;
 mod client;
+mod damage;
 mod details;
 mod diagnosis;
 mod disk;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Deserializer};
 
 pub use change::*;
 pub use client::*;
+pub use damage::*;
 pub use details::*;
 pub use diagnosis::*;
 pub use disk::*;

@@ -285,8 +285,8 @@ impl DeliveryStep<'_> {
         }
     }
 
-    /// Requests the record at a position and the following ones.
-    fn read_ahead(&mut self, mut from: Position) {
+    /// Requests the record at a position and the following ones. It notes those that are lost.
+    pub fn read_ahead(&mut self, mut from: Position) {
         let (mut messages, mut bytes) = (0, 0);
         while let Some(ahead) = self.known.next_live(from)
             && let EntryLookup::Entry(entry) = self.known.entry(ahead)
@@ -298,7 +298,9 @@ impl DeliveryStep<'_> {
             if self.records.record(message).is_none() && !self.pending_loads.is_lost(message) {
                 messages += 1;
                 bytes += u64::from(size);
-                if !self.pending_loads.is_record_pending(message) {
+                if self.records.is_lost(message) {
+                    self.pending_loads.record_lost(message);
+                } else if !self.pending_loads.is_record_pending(message) {
                     self.pending_loads
                         .request_for_queue(message, size, self.now);
                 }

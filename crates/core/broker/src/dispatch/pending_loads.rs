@@ -33,7 +33,7 @@ const QUEUE_RECORD_BYTES_MIN: u32 = 512;
 pub(crate) struct PendingLoads {
     records: BTreeMap<MessageRef, PendingRecord>,
     pages: BTreeMap<PageSlot, Millis>,
-    /// Volatile messages whose record is damaged, until they are released.
+    /// Messages whose record is damaged, until they are released or a queue drops them.
     lost: BTreeSet<MessageRef>,
     /// When the oldest request must be repeated.
     retry_at: Option<Millis>,

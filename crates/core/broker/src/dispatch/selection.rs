@@ -10,7 +10,7 @@ use crate::command_batch::AckMode;
 use crate::drops::DropReason;
 use crate::event::{CONVERTED_AHEAD_BYTES_MIN, INFLATED_IN_TURN_BYTES_MAX};
 use crate::id::SessionId;
-use crate::id::{ConsumerId, Position};
+use crate::id::{ConsumerId, Position, ShardId};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::message_group::MessageGroup;
 use crate::record::Record;
@@ -226,6 +226,11 @@ impl<'a> DeliveryStep<'a> {
                 self.pending_facts
                     .settle(self.id, range, SettleReason::Dropped);
                 self.drops.count(DropReason::Damaged, 1);
+                if self.shard == ShardId::VOLATILE {
+                    self.effects.damaged.push(self.id);
+                } else {
+                    self.pending_loads.released(self.shard_state.message(entry));
+                }
                 FreeEntry::Removed
             }
             EntryLookup::Entry(entry) if !self.must_expire(queue, position, entry) => {
@@ -282,7 +287,14 @@ impl<'a> DeliveryStep<'a> {
     ) -> Option<&'a [u8]> {
         let message = self.shard_state.message(entry);
         let record = self.records.record(message);
-        if record.is_none() && queue.stall.is_none() {
+        if record.is_none() && self.records.is_lost(message) {
+            // The next step drops it, and the lost ones behind it.
+            self.pending_loads.record_lost(message);
+            if !self.pending_loads.must_wait() {
+                self.read_ahead(position);
+            }
+            self.entries_left = 0;
+        } else if record.is_none() && queue.stall.is_none() {
             self.stall(queue, StallReason::Record(message), position);
             if queue.stall != Some(StallReason::Turn) {
                 let size = entry.size();

@@ -238,6 +238,10 @@ impl DeliveryStep<'_> {
                 continue;
             }
             let Some(record) = record else {
+                if scan.parts.is_empty() && self.records.is_lost(message) {
+                    scan.next = span.end();
+                    continue;
+                }
                 scan.missing = Some(MissingPart::Record(span));
                 break;
             };
@@ -335,7 +339,10 @@ impl DeliveryStep<'_> {
             };
             if others > u64::from(OTHERS_MAX) {
                 wanted.truncate(kept);
-            } else if wanted.last() != Some(&message) && self.records.record(message).is_none() {
+            } else if wanted.last() != Some(&message)
+                && self.records.record(message).is_none()
+                && !self.records.is_lost(message)
+            {
                 wanted.push(message);
             }
             reader.requested = span.end();

@@ -78,23 +78,31 @@ impl Node {
         for shard in self.shards.values_mut() {
             shard.dispatch.record_gone(message);
         }
-        // A message without a record cannot be forwarded.
-        self.drop_due_message(message);
-        self.drop_waiting_message(message);
-        self.delayed_scans.record_gone(message);
-        self.unqueued.record_gone(message);
-        self.retained_record_gone(message);
-        self.history_record_gone(message);
+        self.go_on_without(message);
         for removal in self.pending_removals.take(|d| d.message == message) {
             self.count_drops(DropReason::Deleted, 1);
             self.removal_decided(&removal, removal.reason.reason());
         }
     }
 
-    /// The record of a volatile message is damaged. The message is dropped.
+    /// A message without a record cannot be forwarded.
+    fn go_on_without(&mut self, message: MessageRef) {
+        self.drop_due_message(message);
+        self.drop_waiting_message(message);
+        self.delayed_scans.record_gone(message);
+        self.unqueued.record_gone(message);
+        self.retained_record_gone(message);
+        self.history_record_gone(message);
+    }
+
+    /// A requested record is damaged. Its message is dropped, and readers by offset skip it once
+    /// [`Records::is_lost`](crate::event::Records::is_lost) says so.
     pub fn record_lost(&mut self, message: MessageRef) {
         self.pending_loads.record_loaded(message);
         self.shards[message.shard()].dispatch.record_lost(message);
+        if message.shard() != ShardId::VOLATILE {
+            self.go_on_without(message);
+        }
     }
 
     /// A log query has skipped a part of the log. Call it before [`Node::candidates`].

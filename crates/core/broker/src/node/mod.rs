@@ -38,6 +38,7 @@ mod checkpoint;
 mod commits;
 mod created_objects;
 mod created_queues;
+mod damage;
 mod dead_hand_offs;
 mod dead_letters;
 mod deduplication;

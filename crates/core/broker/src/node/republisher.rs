@@ -370,6 +370,9 @@ impl Node {
     fn drop_lost(&mut self, removal: &Removal, effects: &mut Effects) {
         self.count_drops(DropReason::Damaged, 1);
         self.removal_decided(removal, SettleReason::Dropped);
+        if removal.message.shard() == ShardId::VOLATILE {
+            effects.damaged.push(removal.queue);
+        }
         if let RemovalReason::Forward {
             options, session, ..
         } = &removal.reason

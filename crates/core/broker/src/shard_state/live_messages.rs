@@ -24,6 +24,9 @@ const PAGES_EXAMINED_MAX: u32 = 256;
 /// One step reports at most this many retained messages.
 const RETAINED_MAX: usize = 16_384;
 
+/// Gets a holder, a message and the size of its record. Retained messages and open transactions have no pages.
+pub type HeldReport<'a> = &'a mut dyn FnMut(Option<PageOwner>, MessageRef, u32);
+
 /// The current position of a walk.
 #[derive(Debug, Default)]
 struct WalkPosition {
@@ -74,6 +77,22 @@ impl LiveWalk {
     pub fn messages(&self) -> impl Iterator<Item = MessageRef> + '_ {
         self.seen.iter()
     }
+
+    /// Runs a step, and passes on only the records that are new to this walk.
+    fn each_once<T>(
+        &mut self,
+        report: &mut dyn FnMut(MessageRef, u32),
+        step: impl FnOnce(&mut LiveWalk, HeldReport<'_>) -> T,
+    ) -> T {
+        let mut seen = std::mem::take(&mut self.seen);
+        let result = step(self, &mut |holder, message, size| {
+            if seen.insert(holder, message) {
+                report(message, size);
+            }
+        });
+        self.seen = seen;
+        result
+    }
 }
 
 impl ShardState {
@@ -119,14 +138,14 @@ impl ShardState {
         walk: &mut LiveWalk,
         report: &mut dyn FnMut(MessageRef, u32),
     ) -> LiveWalkStep {
+        walk.each_once(report, |walk, report| self.held_messages(walk, report))
+    }
+
+    /// Like [`ShardState::live_messages`], but reports a message for each of its holders.
+    pub fn held_messages(&self, walk: &mut LiveWalk, report: HeldReport<'_>) -> LiveWalkStep {
         if let Some(slot) = walk.requested_page {
             return LiveWalkStep::Page(slot);
         }
-        let mut report = |holder, message, size| {
-            if walk.seen.insert(holder, message) {
-                report(message, size);
-            }
-        };
         let cursor = &mut walk.walk_position;
         if !cursor.begun {
             let prepared = self.prepared.values().flatten();
@@ -187,6 +206,11 @@ impl ShardState {
         entries: &[IndexEntry],
         report: &mut dyn FnMut(MessageRef, u32),
     ) {
+        walk.each_once(report, |walk, report| self.held_page(walk, entries, report));
+    }
+
+    /// The same for [`ShardState::held_messages`].
+    pub fn held_page(&self, walk: &mut LiveWalk, entries: &[IndexEntry], report: HeldReport<'_>) {
         let Some(slot) = walk.requested_page.take() else {
             return;
         };
@@ -194,10 +218,7 @@ impl ShardState {
         let pages = cursor.owner.and_then(|owner| self.pages(owner));
         if let Some(pages) = pages {
             let report = &mut |entry: IndexEntry| {
-                let message = entry.message(self.shard);
-                if walk.seen.insert(cursor.owner, message) {
-                    report(message, entry.size());
-                }
+                report(cursor.owner, entry.message(self.shard), entry.size());
             };
             pages.live_in_page((cursor.position, slot), entries, &walk.entries, report);
         }

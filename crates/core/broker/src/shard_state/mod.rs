@@ -65,7 +65,7 @@ pub(crate) use key_windows::KEY_BYTES;
 pub use key_windows::KnownKey;
 pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;
-pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
+pub use live_messages::{HeldReport, LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
 pub(crate) use owner_groups::OwnerGroups;
 pub(crate) use pages::{

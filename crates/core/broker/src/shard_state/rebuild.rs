@@ -10,6 +10,7 @@
 //! is computed with the current time to live of the queue. A damaged page of a history is dropped.
 
 mod entry_ranges;
+mod in_place;
 mod page_reconstruction;
 #[cfg(test)]
 mod tests;

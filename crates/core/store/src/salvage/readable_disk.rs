@@ -1,4 +1,4 @@
-//! A view of a failing disk for a salvage: a block that the device cannot read has zeros, like other damage.
+//! A view of a failing disk for salvage and loads: a block that the device cannot read has zeros, like other damage.
 
 use std::collections::BTreeSet;
 use std::io::{self, IoSlice};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use rustix::io::Errno;
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, ReadAhead};
 use crate::lock::DataDirLock;
 
 /// The kernel reads whole pages.
@@ -32,18 +32,24 @@ impl ReadableDisk {
     }
 }
 
-struct ReadableFile {
-    file: Arc<dyn DiskFile>,
+pub(crate) struct ReadableFile {
+    pub file: Arc<dyn DiskFile>,
     name: String,
     failed: FileNames,
 }
 
 /// Ext4 and XFS report a wrong checksum of their own with the second one.
-fn is_unreadable(error: &io::Error) -> bool {
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
 impl ReadableFile {
+    /// For a reader that learns of bad blocks from checksums.
+    pub fn new(file: Arc<dyn DiskFile>, name: String) -> ReadableFile {
+        let failed = FileNames::default();
+        ReadableFile { file, name, failed }
+    }
+
     fn read_blocks(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let end = self.file.len()?.clamp(offset, offset + buf.len() as u64);
         let mut at = offset;
@@ -74,6 +80,22 @@ impl DiskFile for ReadableFile {
             Err(error) if is_unreadable(&error) => self.read_blocks(buf, offset),
             read => read,
         }
+    }
+
+    fn read_new(&self, count: usize, offset: u64) -> io::Result<Vec<u8>> {
+        match self.file.read_new(count, offset) {
+            Err(error) if is_unreadable(&error) => {
+                let mut bytes = vec![0; count];
+                let read = self.read_blocks(&mut bytes, offset)?;
+                bytes.truncate(read);
+                Ok(bytes)
+            }
+            read => read,
+        }
+    }
+
+    fn set_read_ahead(&self, read_ahead: ReadAhead) {
+        self.file.set_read_ahead(read_ahead);
     }
 
     fn write_vectored_at(&self, bufs: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {

@@ -96,6 +96,7 @@ impl Store {
                         completions.push(Completion::Damaged(error));
                     }
                 }
+                StoreEvent::Examined => {}
                 StoreEvent::DiskFull => {
                     self.full = true;
                     completions.push(Completion::DiskFull);

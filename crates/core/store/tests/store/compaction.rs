@@ -133,7 +133,7 @@ fn a_run_without_anything_live_goes_without_a_trace() {
 
 /// A compacted segment of two small entries, small enough to flip every bit.
 #[test]
-fn a_flipped_bit_in_a_compacted_segment_is_always_detected() {
+fn a_flipped_bit_in_a_compacted_segment_is_detected_or_corrected() {
     let disk = SimDisk::new();
     let mut life = TestStore::begin(&disk).unwrap();
     life.acknowledged.pinned_every = Some(24);
@@ -163,6 +163,7 @@ fn a_flipped_bit_in_a_compacted_segment_is_always_detected() {
             damaged.flip(name, byte, bit);
             match read(&damaged, &wanted) {
                 // Header and seal repeat what the checkpoint and the entries have. Padding has no meaning.
+                // In the header and the heads of each of the three entries, the bit is corrected.
                 Ok(()) => harmless += 1,
                 Err(error) => {
                     refused += 1;
@@ -173,7 +174,7 @@ fn a_flipped_bit_in_a_compacted_segment_is_always_detected() {
         }
     }
     assert!(
-        refused > 8 * 500 && harmless < 8 * (80 + 140),
+        refused > 8 * 500 && harmless < 8 * (80 + 140 + 3 * 130),
         "{refused} refused, {harmless} harmless"
     );
 }

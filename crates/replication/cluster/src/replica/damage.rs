@@ -6,6 +6,7 @@ use std::time::Duration;
 use store::Store;
 
 use super::Replica;
+use super::inquiry::MemberInquiry;
 use super::log_state::LogState;
 use crate::api::JoinAnewReason;
 use crate::membership::MemberNumber;
@@ -24,6 +25,7 @@ pub(super) struct MemberDamage {
     replaceable_since: Option<Duration>,
     /// How often any member has begun to report damage or doubt.
     pub reports: u64,
+    pub inquiry: MemberInquiry,
 }
 
 impl Replica {

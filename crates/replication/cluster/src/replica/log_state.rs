@@ -3,6 +3,7 @@
 use store::LastEntry;
 
 use super::Replica;
+use super::inquiry::InquiryNote;
 use super::space::SpaceNote;
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
 use crate::membership::MemberNumber;
@@ -18,6 +19,7 @@ pub(super) struct LogState {
     pub has_given_up_entries: bool,
     /// `None`: the peer's program is older.
     pub space: Option<SpaceNote>,
+    pub inquiry: InquiryNote,
 }
 
 impl LogState {
@@ -37,6 +39,7 @@ impl LogState {
         note.extend([self.is_in_doubt, self.is_damaged, self.has_given_up_entries].map(u8::from));
         if let Some(space) = &self.space {
             space.encode(&mut note);
+            self.inquiry.encode(&mut note);
         }
         note
     }
@@ -53,6 +56,7 @@ impl LogState {
             is_damaged: input.flag()?,
             has_given_up_entries: input.flag()?,
             space: SpaceNote::decode(&mut input).ok(),
+            inquiry: InquiryNote::decode(&mut input).unwrap_or_default(),
         })
     }
 }
@@ -65,6 +69,7 @@ impl Replica {
             is_damaged: self.damage.cause.is_some(),
             has_given_up_entries: self.has_given_up_entries,
             space: Some(self.own_space_note()),
+            inquiry: self.damage.inquiry.note,
         }
     }
 

@@ -142,6 +142,12 @@ impl SpaceLedger {
             }
         }
     }
+
+    pub fn forget_failures(&mut self) {
+        for known in self.segments.values_mut() {
+            (known.is_suspect, known.retry_at) = (false, Millis(0));
+        }
+    }
 }
 
 impl SegmentKnowledge {

@@ -32,6 +32,7 @@ use broker::node::Node;
 use store::{SegmentHold, SegmentKey, Store};
 
 use crate::SHARD;
+use crate::damage::RecordRanges;
 use admission::DebtAdmission;
 use ledger::SpaceLedger;
 use listing::{ListingPurpose, LiveListing};
@@ -95,6 +96,10 @@ pub(crate) struct LogCleaner {
     /// The run that the store compacts, and its measurement.
     copy: Option<(Vec<SegmentKey>, u64)>,
     small_copies_end: Millis,
+    /// Records that are set aside. No compaction copies them.
+    lost: RecordRanges,
+    /// Some were set aside after the running compaction had begun.
+    is_copy_outdated: bool,
     /// Since when a checkpoint would free space.
     checkpoint_wanted: Option<Millis>,
     /// The earliest time for such a checkpoint.
@@ -221,18 +226,27 @@ impl LogCleaner {
         self.planned = None;
     }
 
+    /// Compactions that have failed at damage may succeed now.
+    pub fn damage_contained(&mut self, lost: &RecordRanges) {
+        (self.lost, self.is_copy_outdated) = (lost.clone(), self.copy.is_some());
+        self.ledger.forget_failures();
+        self.plan_again();
+    }
+
     pub fn compaction_ended(&mut self, end: CompactionEnd, store: &Store) {
         self.plan_again();
         let Some((run, bytes)) = self.copy.take() else {
             return;
         };
+        let is_outdated = std::mem::take(&mut self.is_copy_outdated);
         match end {
+            CompactionEnd::Damaged if is_outdated => {}
             CompactionEnd::Done => {
                 if let Some(made) = store.segment_key(run[0].number) {
                     self.ledger.copied(made, bytes);
                 }
             }
-            // The segments were deleted meanwhile, or a file is missing.
+            // The segments were deleted meanwhile.
             CompactionEnd::Abandoned
                 if run
                     .iter()

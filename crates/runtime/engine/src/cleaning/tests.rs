@@ -2,6 +2,7 @@
 //! gets free space again.
 
 mod branches;
+mod damage;
 mod properties;
 mod world;
 

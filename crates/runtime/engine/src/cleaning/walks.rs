@@ -118,8 +118,7 @@ impl LogCleaner {
         match page {
             Ok(page) => self.listings[at].page_loaded(node, &page)?,
             Err(error) => {
-                // Queues that need the page will report the error.
-                tracing::error!("segments not compacted, their index cannot be read: {error}");
+                tracing::debug!("segments not compacted, their index cannot be read: {error}");
                 self.ledger.failed(&self.listings.remove(at).run, self.now);
                 self.plan_again();
             }
@@ -144,7 +143,9 @@ impl LogCleaner {
             .sizes()
             .filter(|(key, _)| keys.binary_search(key).is_ok());
         let bytes = sizes.map(|(_, bytes)| bytes).sum();
-        store.compact(keys.clone(), listing.records(run));
+        let mut live = listing.records(run);
+        live.retain(|id| !self.lost.contains(*id));
+        store.compact(keys.clone(), live);
         self.copy = Some((keys, bytes));
     }
 

@@ -27,7 +27,7 @@ pub(super) struct TakeChoice<'a> {
     room: u64,
     /// How far the partitions were scanned.
     pub passed: Vec<(PartitionId, Position)>,
-    /// Leased messages that a repair has removed.
+    /// Leased messages that a repair has removed, or whose record is set aside.
     pub lost: Vec<(PartitionId, Position)>,
     /// The number of index entries that were examined.
     pub cost: u64,
@@ -164,7 +164,9 @@ impl<'a> TakeChoice<'a> {
             let (records, receiver) = (self.context.records, self.receiver);
             let record = records.record(message).filter(|_| missing.is_empty());
             let size = size + record.map_or(0, |it| records.inflated_bytes(message, it, receiver));
-            if record.is_none() {
+            if record.is_none() && records.is_lost(message) {
+                self.lost.push((partition, position));
+            } else if record.is_none() {
                 missing.push(message);
                 missing_bytes += size;
                 if missing_bytes >= u64::from(self.bytes_max) {

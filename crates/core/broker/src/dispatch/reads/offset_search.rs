@@ -16,6 +16,8 @@ pub(super) struct OffsetSearch {
     boundary: OffsetBoundary,
     low: Position,
     high: Position,
+    /// The lost records from the middle on. The next intact one stands in for them.
+    skipped: u64,
 }
 
 impl OffsetSearch {
@@ -38,6 +40,7 @@ impl OffsetSearch {
             boundary: side,
             low,
             high,
+            skipped: 0,
         }
     }
 
@@ -48,26 +51,36 @@ impl OffsetSearch {
         };
         while self.low < self.high {
             let middle = Position(self.low.0 + (self.high.0 - self.low.0) / 2);
-            let entry = match pages.get(middle) {
+            let probed = Position(middle.0 + self.skipped);
+            if probed == self.high {
+                (self.high, self.skipped) = (middle, 0);
+                continue;
+            }
+            let entry = match pages.get(probed) {
                 EntryLookup::Entry(entry) => entry,
                 EntryLookup::Spilled(slot) => {
                     return ReadStep::Load(Load::Page(slot), ReadTask::Search(self));
                 }
                 // Trimmed during the search.
                 EntryLookup::Absent => {
-                    self.low = middle.next();
+                    (self.low, self.skipped) = (probed.next(), 0);
                     continue;
                 }
             };
             let message = shard_state.message(entry);
             let Some(bytes) = records.record(message) else {
+                if records.is_lost(message) {
+                    self.skipped += 1;
+                    continue;
+                }
                 return ReadStep::Load(Load::Records(vec![message]), ReadTask::Search(self));
             };
             let received = Record::decode(bytes)
                 .map(|record| record.envelope.received)
                 .unwrap_or(Millis(0));
+            self.skipped = 0;
             if received < threshold {
-                self.low = middle.next();
+                self.low = probed.next();
             } else {
                 self.high = middle;
             }

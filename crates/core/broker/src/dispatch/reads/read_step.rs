@@ -37,6 +37,7 @@ impl ReadTask {
                         record.len() as u64 + records.inflated_bytes(message, record, receiver);
                     ReadStep::Message(message, bytes)
                 }
+                None if records.is_lost(message) => ReadStep::Done(Err(Refusal::NoMessage)),
                 None => ReadStep::Load(Load::Records(vec![message]), ReadTask::Find(message)),
             },
             ReadTask::Lookup(lookup) => lookup.step(shard_state),

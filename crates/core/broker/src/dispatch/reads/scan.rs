@@ -94,6 +94,7 @@ impl MessageScan<'_> {
                             messages.push((at, message));
                         }
                     }
+                    None if records.is_lost(message) => {}
                     None if !messages.is_empty() => break,
                     Some(_) | None => {
                         if missing.is_empty() {

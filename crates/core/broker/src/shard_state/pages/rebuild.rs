@@ -1,12 +1,13 @@
 //! Access to pages for rebuilding damaged ones.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::bits::PageBits;
 use super::{IndexPage, IndexPages};
 use crate::event::PageSlot;
 use crate::id::{Index, Position};
-use crate::index_entry::IndexEntry;
+use crate::index_entry::{EntryFlags, IndexEntry};
 
 impl IndexPages {
     /// The range of log entries that contain the messages of the page at `first`.
@@ -34,6 +35,45 @@ impl IndexPages {
         self.closed
             .get(&first)
             .map_or(0, |page| u64::from(page.live))
+    }
+
+    /// The live positions of the page at `first`.
+    pub(in crate::shard_state) fn live_positions(
+        &self,
+        first: Position,
+    ) -> impl Iterator<Item = Position> + '_ {
+        let all = (first.0..).map(Position).take(self.length_of(first));
+        all.filter(|at| self.is_live(*at))
+    }
+
+    /// The page at `first`, if `known` has all its live entries. Other entries refer to no record, and share the
+    /// rest of the page's size.
+    pub(in crate::shard_state) fn assembled(
+        &self,
+        first: Position,
+        known: &BTreeMap<Position, IndexEntry>,
+    ) -> Option<Vec<IndexEntry>> {
+        let page = self.closed.get(&first)?;
+        let at = |position| {
+            let entry = known.get(&position).copied();
+            entry.filter(|it| (page.index_min..=page.index_max).contains(&it.index()))
+        };
+        let live = self
+            .live_positions(first)
+            .map(|it| Some(u64::from(at(it)?.size())));
+        let rest = page.bytes.checked_sub(live.sum::<Option<u64>>()?)?;
+        let share = rest / u64::from(page.length - page.live).max(1);
+        let settled = IndexEntry::new(Index(0), 0, EntryFlags::default(), share as u32, 0);
+        let entry = |position| at(position).filter(|_| self.is_live(position));
+        let all = (first.0..page.end(first).0).map(Position);
+        Some(all.map(|it| entry(it).unwrap_or(settled)).collect())
+    }
+
+    /// If the page at `first` is in memory, forgets its slot and returns `true`. It is then written again.
+    pub(in crate::shard_state) fn forget_slot(&mut self, first: Position) -> bool {
+        let page = self.closed.get_mut(&first);
+        let page = page.filter(|page| page.entries.is_some());
+        page.is_some_and(|page| page.slot.take().is_some())
     }
 
     /// Whether these can be the entries of the page at `first`: their number, total size and range

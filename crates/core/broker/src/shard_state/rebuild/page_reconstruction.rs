@@ -16,7 +16,7 @@ use super::{
 };
 use crate::id::{Index, Millis, Position};
 use crate::index_entry::IndexEntry;
-use crate::shard_state::IndexPages;
+use crate::shard_state::{EntryLookup, IndexPages};
 
 /// What is known about the log.
 pub(super) struct KnownEntries<'a> {
@@ -84,6 +84,47 @@ impl<'a> PageReconstruction<'a> {
             lost,
             lost_history: 0,
         }
+    }
+
+    /// The entries at the live positions of the damaged pages, as far as they are certain. No position changes.
+    /// `is_log_intact`: damage hides no live message.
+    pub fn certain_entries(mut self, is_log_intact: bool) -> BTreeMap<Position, IndexEntry> {
+        let (damaged, mut certain) = (self.open.clone(), BTreeMap::new());
+        for log_range in self.complete_ranges() {
+            let sequence = self.placed_entries(&log_range);
+            while self.align(&sequence, &log_range) || self.place_unique_page(&sequence, &log_range)
+            {
+            }
+            if let Some(start) = self.start(&sequence, &log_range) {
+                certain.extend((start..).map(Position).zip(sequence));
+            }
+        }
+        for first in damaged.difference(&self.open) {
+            certain.extend(self.pages.live_positions(*first).filter_map(|at| {
+                match self.pages.get(at) {
+                    EntryLookup::Entry(entry) => Some((at, entry)),
+                    EntryLookup::Absent | EntryLookup::Spilled(_) => None,
+                }
+            }));
+        }
+        let is_plain = self.damaged.possible.is_empty() && self.known.undecided.is_empty();
+        for run in runs(self.pages, &self.open) {
+            let live = run.iter().flat_map(|it| self.pages.live_positions(*it));
+            let (live, found) = (Vec::from_iter(live), self.found_for(&run));
+            // The log has all live messages. So they are known if it has no others, or only trimmed ones.
+            let is_known = found.len() == live.len()
+                || found.len() > live.len()
+                    && self.is_aging
+                    && self.pages.before(run[0]).is_none()
+                    && self.is_known_after(run[run.len() - 1])
+                    && !self.damaged.unreadable;
+            if is_known && is_plain && is_log_intact && !found.iter().any(FoundEntry::has_moved) {
+                for (at, found) in live.into_iter().rev().zip(found.into_iter().rev()) {
+                    certain.entry(at).or_insert(found.entry);
+                }
+            }
+        }
+        certain
     }
 
     fn put(&mut self, first: Position, entries: Box<[IndexEntry]>) {

@@ -1,1 +1,0 @@
-import{En as e,Fn as t,In as n,On as r,Rn as i,dn as a,kn as o,pn as s,un as c,wn as l,y as u}from"../console.js";var d=s(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(s,f){n(f,!0);var p=d(),m=e(p),h=r(m,!0),g=o(m,2);u(g,{get text(){return f.text}}),i(p),l(e=>c(h,e),[()=>f.text.trimEnd()]),a(s,p),t()}export{f as t};

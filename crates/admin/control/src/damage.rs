@@ -1,0 +1,70 @@
+//! The report of what damage has cost this node, and its acknowledgement.
+
+use api::answer::{DamageSummary, DamagedQueueRow, Finding, FindingCode};
+use engine::damage_report::{DamageReport, DamagedQueue};
+use server::mailbox::{LoopQuery, LoopView};
+
+use crate::error::ControlError;
+use crate::service::ControlState;
+
+pub struct TakeDamageReport;
+
+impl LoopQuery for TakeDamageReport {
+    type Answer = DamageReport;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> DamageReport {
+        view.event_loop.engine.damage_report().clone()
+    }
+}
+
+struct AcknowledgeDamage;
+
+impl LoopQuery for AcknowledgeDamage {
+    type Answer = DamageReport;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> DamageReport {
+        let now = view.event_loop.now;
+        view.event_loop.engine.acknowledge_damage(now)
+    }
+}
+
+pub(crate) fn show(state: &ControlState) -> Result<DamageSummary, ControlError> {
+    Ok(summary(state.handle.ask(TakeDamageReport)?, state))
+}
+
+/// Returns what it has acknowledged, which may be more than the operator has seen.
+pub(crate) fn acknowledge(state: &ControlState) -> Result<DamageSummary, ControlError> {
+    Ok(summary(state.handle.ask(AcknowledgeDamage)?, state))
+}
+
+fn summary(report: DamageReport, state: &ControlState) -> DamageSummary {
+    let row = |queue: DamagedQueue| DamagedQueueRow {
+        vhost: queue.vhost,
+        name: queue.name,
+        messages: queue.messages,
+    };
+    let path = |file: &String| state.data_dir.join(file).display().to_string();
+    DamageSummary {
+        messages: report.messages(),
+        files: report.files.iter().map(path).collect(),
+        queues: report.queues.into_iter().map(row).collect(),
+        notes: report.notes,
+    }
+}
+
+/// One for each queue, the largest loss first, and one for each note. At most `count_max` of each kind.
+pub(crate) fn findings(mut report: DamageReport, count_max: usize) -> Vec<Finding> {
+    let finding = |text| Finding::new(FindingCode::DamageReported, text);
+    (report.queues).sort_by_key(|queue| std::cmp::Reverse(queue.messages));
+    let of_queue = |queue: &DamagedQueue| Finding {
+        vhost: Some(queue.vhost.clone()).filter(|it| !it.is_empty()),
+        target: Some(queue.name.clone()).filter(|it| !it.is_empty()),
+        messages: Some(queue.messages),
+        ..finding(queue.to_string())
+    };
+    let queues = report.queues.iter().take(count_max).map(of_queue);
+    let notes = report.notes.iter().take(count_max).cloned();
+    queues.chain(notes.map(finding)).collect()
+}
