@@ -31,7 +31,7 @@ use selection::{BackupPart, PartDefinition};
 const LISTED_MAX: usize = 20;
 
 #[derive(Args)]
-#[command(group = ArgGroup::new("part").multiple(true).conflicts_with_all(["replace", "hold"]))]
+#[command(group = ArgGroup::new("part").multiple(true).conflicts_with_all(["replace", "hold", "salvage"]))]
 pub struct PartOptions {
     /// Restore only this queue or stream, into the running server
     #[arg(long, value_name = "NAME", group = "part")]
