@@ -168,7 +168,10 @@ fn a_single_node_tells_a_damaged_end_from_a_torn_write() {
 
     done(dir, "send queue://orders --body second-order");
     drop(server);
-    overwrite(dir, "second-order", &[0; 1 << 18]);
+    // With its header, the last entry would only have a damaged message.
+    let (segment, _) = place_of(dir, "second-order");
+    let file = OpenOptions::new().write(true).open(segment).unwrap();
+    file.write_all_at(&[0; 1 << 18], 4096).unwrap();
     let mut inspect = Command::new(env!("CARGO_BIN_EXE_troika"));
     let inspect = inspect.current_dir(dir).args(["inspect", "data"]);
     let output = inspect.output().unwrap();

@@ -40,6 +40,8 @@ const CENSUS_PAUSE_MS: u64 = 1000;
 const EXAMINATION_RETRY_MS: u64 = 10_000;
 const MENDING_RETRY_MS: u64 = 600_000;
 
+type SegmentExamination = Examination<Result<Vec<LogHole>, StoreError>>;
+
 #[derive(Default)]
 pub(crate) struct DamageContainment {
     /// Whether any of the steps has work.
@@ -52,7 +54,7 @@ pub(crate) struct DamageContainment {
     /// The causes that the log has named.
     logged: BTreeSet<String>,
     segments: BTreeSet<SegmentKey>,
-    examination: Option<(SegmentKey, Examination<Result<Vec<LogHole>, StoreError>>)>,
+    examination: Option<(SegmentKey, SegmentExamination)>,
     /// Why the last examination has failed, and when the next one begins.
     failed_examination: Option<(String, Millis)>,
     /// The records of all holes that were found.
@@ -452,7 +454,7 @@ impl BrokerEngine {
     #[cold]
     fn end_examination(&mut self) {
         let damage = &mut self.damage;
-        let result = |(key, it): &(SegmentKey, Examination<_>)| Some((*key, it.result()?));
+        let result = |(key, it): &(SegmentKey, SegmentExamination)| Some((*key, it.result()?));
         let Some((key, holes)) = damage.examination.as_ref().and_then(result) else {
             return;
         };
