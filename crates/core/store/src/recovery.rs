@@ -386,6 +386,9 @@ impl LogScan {
             let read = file
                 .read_at(&mut bytes, from)
                 .map_err(StoreError::io(&name, "read"))?;
+            if read == 0 {
+                break;
+            }
             write_at(&*file, &bytes[..read], from).map_err(StoreError::io(&name, "write"))?;
             from += bytes.len() as u64;
         }

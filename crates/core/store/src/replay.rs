@@ -91,9 +91,11 @@ impl LogReplay {
                 continue;
             }
             if self.passed.has_lost_records(shard, index) {
-                let bytes = window.bytes(offset, header.length as usize)?;
-                let body = bytes.map(|bytes| &bytes[LOG_ENTRY_HEADER_BYTES..]);
-                if let Some(entry) = body.and_then(|it| LogEntry::from_disk(&header, kind, it)) {
+                // The file can end among the records.
+                let mut bytes = window.copy(offset, header.length as usize)?;
+                bytes.resize(header.length as usize, 0);
+                let body = &bytes[LOG_ENTRY_HEADER_BYTES..];
+                if let Some(entry) = LogEntry::from_disk(&header, kind, body) {
                     return Ok(Some(entry));
                 }
             }

@@ -15,6 +15,7 @@ use store::{NodeId, SimDisk, Store, StoreError, StoreOptions, StoreWaker};
 
 pub(crate) use self::containment::DamageContainment;
 pub(crate) use self::record_ranges::RecordRanges;
+pub(crate) use self::report_file::counted_records;
 use crate::cleaning::CompactionEnd;
 use crate::clock::Clock;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};

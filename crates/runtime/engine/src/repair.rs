@@ -21,11 +21,13 @@ use broker::id::{Index, Millis};
 use broker::node::Node;
 use broker::shard_state::{LostMessages, MessageHolder, PageRebuild, RebuildReport};
 use store::{
-    DamagedFile, Disk, LockedDisk, LogEntryKind, LogIndex, Salvage, SalvagedEntry, StoreError,
+    DamagedFile, Disk, LockedDisk, LogEntryKind, LogIndex, RecordId, RecordSlot, Salvage,
+    SalvagedEntry, StoreError,
 };
 
+use crate::damage::counted_records;
 use crate::damage_report::DamageReport;
-use crate::{EngineError, UpgradeError, from_store, to_store, upgrade};
+use crate::{EngineError, SHARD, UpgradeError, from_store, to_store, upgrade};
 
 /// What a repair is doing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,6 +47,8 @@ pub struct RepairReport {
     pub damage: Vec<DamagedFile>,
     /// What the server reports after its start. Empty if the repair costs nothing.
     pub losses: DamageReport,
+    /// Further lost messages, which the server has reported already.
+    pub reported_before: u64,
     /// Lost log entries may have changed users or permissions.
     pub may_restore_access: bool,
     pub pages: RebuildReport,
@@ -100,8 +104,14 @@ impl RepairPlan {
         let replaying = &mut |done, total| progress(RepairStep::Replay, done, total);
         let (mut node, replayed) = replay::replay(&salvage, state, replaying)?;
         let pages = rebuild_pages(&salvage, &mut node, progress)?;
-        let dropped = drop_lost(&salvage, &mut node);
-        let report = losses::report(&salvage, node.topology(), &replayed, pages, &dropped);
+        // A running server counts some messages before they leave their queues.
+        let counted = counted_records(&*disk.disk);
+        let known = drop_lost(&salvage, &mut node, &|id| counted.contains(id));
+        let dropped = drop_lost(&salvage, &mut node, &|_| true);
+        let report = RepairReport {
+            reported_before: known.values().sum(),
+            ..losses::report(&salvage, node.topology(), &replayed, pages, &dropped)
+        };
         Ok(Some(RepairPlan {
             disk,
             salvage,
@@ -208,10 +218,18 @@ fn note(
     }
 }
 
-fn drop_lost(salvage: &Salvage, node: &mut Node) -> BTreeMap<MessageHolder, u64> {
+/// Removes the messages whose records are lost and chosen.
+fn drop_lost(
+    salvage: &Salvage,
+    node: &mut Node,
+    is_chosen: &dyn Fn(RecordId) -> bool,
+) -> BTreeMap<MessageHolder, u64> {
     let (records, logged) = (salvage.lost_records(), |it: Index| LogIndex::new(it.0));
     let lost = LostMessages {
-        contains: &|index, slot| records.contains(logged(index), slot),
+        contains: &|index, slot| {
+            let id = RecordId::new(SHARD, logged(index), RecordSlot::new(slot));
+            records.contains(id.index(), slot) && is_chosen(id)
+        },
         touches: &|entries| records.touches(logged(*entries.start())..=logged(*entries.end())),
     };
     node.drop_lost_messages(&lost, &mut |slot| read_page(salvage, slot))

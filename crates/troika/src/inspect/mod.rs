@@ -1,7 +1,7 @@
 //! `troika inspect DIR`: inspects a data directory while no broker uses it.
 //!
 //! It verifies every checksum and lists checkpoints, segments, queues and partitions. If a broker
-//! would refuse to start, or stop later, it prints the broker's own error and what may be lost. It
+//! would refuse to start, it prints the broker's own error and what may be lost. It
 //! changes nothing without `--repair`, which says what is lost, and saves the rest after a
 //! confirmation.
 //!
@@ -110,8 +110,7 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         }
         None if needs_upgrade && damaged > 0 => say!("\nthe server cannot upgrade a damaged index"),
         None if needed => say!(
-            "\nthe server starts here, but stops when it first needs a damaged page, \
-             after each start"
+            "\nthe server starts here, and tries to rebuild a damaged page when it first needs it"
         ),
         None => {}
     }

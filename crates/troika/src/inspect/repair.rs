@@ -107,7 +107,7 @@ fn causes(report: &RepairReport) -> Vec<String> {
 
 fn losses(report: &RepairReport) -> Vec<String> {
     let losses = &report.losses;
-    if losses.is_empty() {
+    if losses.is_empty() && report.reported_before == 0 {
         return vec!["Nothing is lost.".into()];
     }
     let mut lines = vec!["What is lost:".to_owned()];
@@ -115,9 +115,16 @@ fn losses(report: &RepairReport) -> Vec<String> {
         let (vhost, name, messages) = (&queue.vhost, &queue.name, queue.messages);
         lines.push(if name.is_empty() {
             format!("  messages whose queue is not known: {messages}")
+        } else if vhost.is_empty() {
+            format!("  messages {name}: {messages}")
         } else {
             format!("  messages of {name:?} in virtual host {vhost:?}: {messages}")
         });
+    }
+    if let messages @ 1.. = report.reported_before {
+        lines.push(format!(
+            "  messages that the server has reported already: {messages}"
+        ));
     }
     lines.extend(losses.notes.iter().map(|note| format!("  {note}")));
     lines

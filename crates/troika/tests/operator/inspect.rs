@@ -211,11 +211,7 @@ fn damaged_pages_are_repaired_after_a_question() {
         assert!(words.contains("the index can be rebuilt"), "{words}");
         assert!(words.contains(" of queue "), "{words}");
         let starts = byte != 3;
-        assert_eq!(
-            words.contains("stops when it first needs"),
-            starts,
-            "{words}"
-        );
+        assert_eq!(words.contains("the server starts here"), starts, "{words}");
         // There is no terminal for the confirmation.
         let output = inspect(dir.path(), &["--repair"]);
         assert_eq!(output.status.code(), Some(1));

@@ -73,15 +73,13 @@ impl LogScan {
     ) -> Result<bool, StoreError> {
         let (offset, position) = (segment.end, segment.end_position());
         let is_recorded = self.recorded.is_some_and(|it| it.position > position);
-        if !self.may_pass_damage() || !(is_synced || is_recorded) {
+        let is_torn = !is_synced && !is_recorded;
+        if is_torn || !self.may_pass_damage() {
             return Ok(false);
         }
         let (what, is_passed) = match scan_at(at, window, offset)? {
             Scanned::Entry(entry) => {
-                let is_cut = window
-                    .bytes(offset, entry.header.length as usize)?
-                    .is_none();
-                let is_passed = self.pass_entry(segment, &entry, is_cut);
+                let is_passed = self.pass_entry(segment, &entry);
                 (
                     entry.damage.unwrap_or("the log entry is invalid"),
                     is_passed,
@@ -99,12 +97,12 @@ impl LogScan {
         Ok(is_passed)
     }
 
-    fn pass_entry(&mut self, segment: &mut LogSegment, entry: &ScannedEntry, is_cut: bool) -> bool {
+    fn pass_entry(&mut self, segment: &mut LogSegment, entry: &ScannedEntry) -> bool {
         let (header, position) = (&entry.header, segment.end_position());
         let (index, length) = (LogIndex::new(header.index), u64::from(header.length));
         let is_own = header.shard == LogShard::LOG.number();
         let is_needless = is_own || index <= self.checkpointed();
-        let can_be_replayed = entry.has_sections() && !entry.is_corrected && !is_cut;
+        let can_be_replayed = entry.has_sections() && !entry.is_corrected;
         let is_passed = entry.kind != LogEntryKind::Truncate
             && (is_own || header.shard == SHARD.number())
             && (is_needless || can_be_replayed)

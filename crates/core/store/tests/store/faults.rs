@@ -243,7 +243,7 @@ fn an_entry_torn_at_any_byte_is_cut_off() {
             check(&torn, &acknowledged).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
         }
     }
-    // The same damage is refused, by the start or by the read of a record, when a mark records that the entry was synced.
+    // If a mark records that the entry was synced, the start or the read of a record refuses the same damage.
     life.store.idle();
     let marked = disk.bytes(FILE).unwrap();
     for cut in (start..end).step_by(5) {

@@ -39,13 +39,18 @@ struct ReportChanges {
     awaited: Vec<UnreadableRecords>,
 }
 
+/// The records whose messages some report has counted.
+pub(crate) fn counted_records(disk: &dyn Disk) -> RecordRanges {
+    let counted = damage_report::read_file(disk, COUNTED).unwrap_or_default();
+    let counted: Vec<(u64, u64)> = serde_json::from_slice(&counted).unwrap_or_default();
+    counted.into_iter().collect()
+}
+
 impl ReportFile {
     pub fn read(disk: &dyn Disk) -> ReportFile {
-        let counted = damage_report::read_file(disk, COUNTED).unwrap_or_default();
-        let counted: Vec<(u64, u64)> = serde_json::from_slice(&counted).unwrap_or_default();
         ReportFile {
             report: DamageReport::read(disk),
-            counted: counted.into_iter().collect(),
+            counted: counted_records(disk),
             ..ReportFile::default()
         }
     }

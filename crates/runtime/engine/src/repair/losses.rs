@@ -41,7 +41,7 @@ pub(super) fn report(
         may_restore_access: replayed.lost_facts.is_some(),
         pages,
         skipped: of_log.map(|damaged| damaged.places).sum(),
-        kept: Vec::new(),
+        ..RepairReport::default()
     }
 }
 
@@ -73,30 +73,28 @@ pub(super) fn note_cut_end(report: &mut DamageReport, cut: &CutEnd, node: &Node)
     report.note(access_note(node.topology(), &span));
 }
 
+/// The names are those that a running server uses.
 fn count(losses: &mut DamageReport, topology: &Topology, holder: MessageHolder, messages: u64) {
-    let (named, kind) = match holder {
+    let vhost = |namespace| topology.namespace_name(namespace);
+    let named = match holder {
         MessageHolder::Queue(id) => {
             let spec = topology.queue_by_id(id).map(|queue| &queue.spec);
-            (spec.map(|spec| (spec.namespace, &spec.name)), None)
+            spec.map(|spec| (vhost(spec.namespace), &*spec.name))
         }
         MessageHolder::Partitions(id) => {
             let spec = topology.address_by_id(id).map(|address| &address.spec);
-            (spec.map(|spec| (spec.namespace, &spec.name)), None)
+            spec.map(|spec| (vhost(spec.namespace), &*spec.name))
         }
-        MessageHolder::Delayed => (None, Some("delayed messages")),
-        MessageHolder::Retained => (None, Some("retained messages and wills")),
-        MessageHolder::Transaction => (None, Some("messages of prepared transactions")),
+        MessageHolder::Delayed => Some(("", "(delayed)")),
+        MessageHolder::Retained | MessageHolder::Transaction => {
+            Some(("", "(retained or uncommitted)"))
+        }
         MessageHolder::History => {
             return losses.note(format!("lost settled messages of histories: {messages}"));
         }
     };
-    match named {
-        Some((namespace, name)) => losses.count(topology.namespace_name(namespace), name, messages),
-        None => losses.count("", "", messages),
-    }
-    if let Some(kind) = kind {
-        losses.note(format!("lost {kind}: {messages}"));
-    }
+    let (vhost, name) = named.unwrap_or_default();
+    losses.count(vhost, name, messages);
 }
 
 fn note_replay(losses: &mut DamageReport, topology: &Topology, replayed: &ReplayLosses) {

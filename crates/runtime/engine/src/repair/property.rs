@@ -48,6 +48,7 @@ fn repair(disk: &SimDisk) -> RepairReport {
 struct Served {
     contents: Contents,
     has_deleted_user: bool,
+    asks_for_repair: bool,
     report: DamageReport,
 }
 
@@ -55,8 +56,10 @@ impl Served {
     fn by(mut node: SimNode, disk: &SimDisk) -> Served {
         let contents = node.contents();
         let has_deleted_user = node.topology().user(DELETED_USER).is_some();
+        let asks_for_repair = node.asks_for_repair();
         node.stop();
         Served {
+            asks_for_repair,
             contents,
             has_deleted_user,
             report: DamageReport::read(disk),
@@ -124,6 +127,32 @@ impl Served {
     }
 }
 
+/// Whether the start needed a repair, and the missing messages.
+fn check_start(history: &History, harm: &Harm) -> (bool, u64) {
+    let disk = harm.done_to(&history.disk);
+    match SimNode::start(&disk, history.end) {
+        Ok(node) => {
+            let served = Served::by(node, &disk);
+            // A running server rebuilds only the pages whose positions the log still shows.
+            if served.asks_for_repair && harm.file == "pages" {
+                return (true, check_repair(history, harm));
+            }
+            (
+                false,
+                served.check(history, &harm.messages(&history.disk, true)),
+            )
+        }
+        Err(refusal) => {
+            let words = refusal.to_string();
+            assert!(words.contains("`troika inspect DIR --repair`"), "{words}");
+            let is_segment = harm.file.starts_with("log/");
+            let is_flip = matches!(harm.kind, HarmKind::Flip { .. });
+            assert!(!(history.was_stopped && is_segment && is_flip), "{words}");
+            (true, check_repair(history, harm))
+        }
+    }
+}
+
 fn check_repair(history: &History, harm: &Harm) -> u64 {
     let disk = harm.done_to(&history.disk);
     repair(&disk);
@@ -136,10 +165,9 @@ fn check_repair(history: &History, harm: &Harm) -> u64 {
 
 #[test]
 fn damage_to_any_one_file_costs_only_what_it_hits() {
-    let mut losses = 0;
+    let (mut refusals, mut starts, mut losses) = (0, 0, 0);
     for seed in support::tiered_seeds(0..16) {
         let (history, mut rng) = (History::draw(seed), Rng(seed));
-        eprintln!("seed {seed}: stopped in order: {}", history.was_stopped);
         let intact = history.disk.crash(CrashLoss::Nothing);
         let served = Served::by(SimNode::start(&intact, history.end).unwrap(), &intact);
         served.check(&history, &BTreeSet::new());
@@ -147,17 +175,28 @@ fn damage_to_any_one_file_costs_only_what_it_hits() {
         for file in history.disk.names() {
             for harm in Harm::each_kind(&history.disk, &file, &mut rng) {
                 eprintln!("seed {seed}: {harm:?}");
-                losses += check_repair(&history, &harm);
+                let (was_refused, missing) = check_start(&history, &harm);
+                if was_refused {
+                    refusals += 1;
+                } else {
+                    starts += 1;
+                    // An operator can also repair what a start would pass over.
+                    check_repair(&history, &harm);
+                }
+                losses += missing;
             }
         }
     }
-    assert!(losses > 0, "the seeds prove too little");
+    assert!(
+        refusals > 0 && starts > 0 && losses > 0,
+        "the seeds prove too little"
+    );
 }
 
 #[test]
 fn a_repair_can_be_killed_at_any_step_and_repeated() {
     let history = History::draw(2);
-    let harm = Harm::to_entry_with(&history.disk, DELETED_USER.as_bytes());
+    let harm = Harm::of_entry_with(&history.disk, DELETED_USER.as_bytes());
     let damaged = harm.done_to(&history.disk);
     damaged.flip("pages", 4096 + 100, 1);
     damaged.flip("node", 20, 1);
@@ -189,7 +228,7 @@ fn a_repair_can_be_killed_at_any_step_and_repeated() {
 #[test]
 fn a_repair_without_space_changes_nothing() {
     let history = History::draw(2);
-    let disk = Harm::to_entry_with(&history.disk, b"late").done_to(&history.disk);
+    let disk = Harm::of_entry_with(&history.disk, b"late").done_to(&history.disk);
     let names = disk.names();
     disk.set_capacity(Some(disk.used_bytes() + (80 << 10)));
     let error = plan(&disk).unwrap().apply(&mut |_, _, _| {}).unwrap_err();
@@ -202,7 +241,7 @@ fn a_repair_without_space_changes_nothing() {
 #[test]
 fn a_user_whose_deletion_is_lost_is_named() {
     let history = History::draw(2);
-    let harm = Harm::to_entry_with(&history.disk, DELETED_USER.as_bytes());
+    let harm = Harm::of_entry_with(&history.disk, DELETED_USER.as_bytes());
     let disk = harm.done_to(&history.disk);
     assert!(SimNode::start(&disk, history.end).is_err());
     assert!(repair(&disk).may_restore_access);
@@ -214,7 +253,7 @@ fn a_user_whose_deletion_is_lost_is_named() {
 #[test]
 fn the_messages_of_a_queue_whose_declaration_is_lost_are_found() {
     let history = History::draw(2);
-    let disk = Harm::to_entry_with(&history.disk, b"late").done_to(&history.disk);
+    let disk = Harm::of_entry_with(&history.disk, b"late").done_to(&history.disk);
     repair(&disk);
     let node = SimNode::start(&disk, history.end).unwrap();
     let topology = node.topology().clone();
@@ -228,7 +267,7 @@ fn the_messages_of_a_queue_whose_declaration_is_lost_are_found() {
 #[test]
 fn a_transaction_whose_commit_is_lost_is_delivered() {
     let history = History::with_transaction(5000);
-    let harm = Harm::to_entry_with(&history.disk, marker(5000).as_bytes());
+    let harm = Harm::of_entry_with(&history.disk, marker(5000).as_bytes());
     let disk = harm.done_to(&history.disk);
     repair(&disk);
     let mut served = Served::by(SimNode::start(&disk, history.end).unwrap(), &disk);
@@ -242,6 +281,22 @@ fn a_transaction_whose_commit_is_lost_is_delivered() {
         .values_mut()
         .for_each(|numbers| numbers.sort_unstable());
     assert!(served.check(&history, &harm.messages(&history.disk, true)) < 5000);
+}
+
+#[test]
+fn a_repair_does_not_count_again_what_the_server_has_set_aside() {
+    let history = History::draw(1);
+    let number = history.expected["stream"][0];
+    let harm = Harm::of_entry_with(&history.disk, marker(number).as_bytes());
+    let disk = harm.done_to(&history.disk);
+    let served = Served::by(SimNode::start(&disk, history.end).unwrap(), &disk);
+    assert!(!served.contents["stream"].contains(&number));
+    let report = plan(&disk).unwrap().apply(&mut |_, _, _| {}).unwrap();
+    assert!(
+        report.reported_before > 0 && report.losses.is_empty(),
+        "{report:?}"
+    );
+    assert_eq!(DamageReport::read(&disk).queues, served.report.queues);
 }
 
 /// A backup has only one checkpoint.

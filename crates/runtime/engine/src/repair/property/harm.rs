@@ -61,12 +61,12 @@ impl Harm {
     }
 
     /// Zeros the entry with the last occurrence of these bytes in the log.
-    pub fn to_entry_with(disk: &SimDisk, needle: &[u8]) -> Harm {
+    pub fn of_entry_with(disk: &SimDisk, needle: &[u8]) -> Harm {
         let mut names = disk
             .names()
             .into_iter()
             .rev()
-            .filter(|name| name.ends_with(".log"));
+            .filter(|name| name.ends_with(".log") || name.ends_with(".cold"));
         let found = names.find_map(|file| {
             let bytes = disk.bytes(&file).unwrap();
             let at = bytes.windows(needle.len()).rposition(|it| it == needle)?;

@@ -78,18 +78,34 @@ impl SimNode {
         self.event_loop.engine.topology()
     }
 
+    pub fn asks_for_repair(&self) -> bool {
+        let alarms = self.event_loop.engine.damage_alarms();
+        alarms.iter().any(|alarm| alarm.contains("--repair"))
+    }
+
     pub fn stop(self) {
         let now = self.event_loop.now;
         self.event_loop.engine.close(now).unwrap();
     }
 
     fn run_until_idle(&mut self) {
+        let mut idle_turns = 0;
         for _ in 0..100_000 {
             self.event_loop.engine.records.store.step();
             let worked = self.event_loop.turn(|_| Alarms::NONE).unwrap();
             self.events.append(&mut self.event_loop.internal_events);
-            let engine = &self.event_loop.engine;
-            if !worked && engine.can_close() && engine.records.store.can_compact() {
+            let (engine, now) = (&mut self.event_loop.engine, &mut self.event_loop.now);
+            engine.contain_damage(*now);
+            let due = engine.damage.deadline().filter(|_| !worked);
+            *now = due.map_or(*now, |at| at.max(*now));
+            let is_busy = !engine.can_close() || !engine.records.store.can_compact();
+            // The disk gets one more step for what this turn has begun.
+            idle_turns = if worked || is_busy || due.is_some() {
+                0
+            } else {
+                idle_turns + 1
+            };
+            if idle_turns == 2 {
                 return;
             }
         }
@@ -99,6 +115,11 @@ impl SimNode {
     fn wait(&mut self, ms: u64) {
         self.event_loop.now = self.event_loop.now.plus(ms);
         self.run_until_idle();
+    }
+
+    /// The node repeats a load that has failed.
+    fn await_retries(&mut self) {
+        (0..4).for_each(|_| self.wait(5000));
     }
 
     fn token(&mut self) -> Token {
@@ -190,6 +211,7 @@ impl SimNode {
             queue,
             options,
         });
+        self.await_retries();
         self.take_numbers()
     }
 
@@ -205,12 +227,13 @@ impl SimNode {
                 wait_until: None,
             };
             self.run(|token| Command::Read { token, read });
+            self.await_retries();
             let next = self.events.iter().rev().find_map(|it| match &it.event {
                 Event::Read { result, .. } => Some(result.next),
                 _ => None,
             });
-            match next.expect("a read is answered") {
-                next if next > offset => offset = next,
+            match next {
+                Some(next) if next > offset => offset = next,
                 _ => return self.take_numbers(),
             }
         }
@@ -219,6 +242,7 @@ impl SimNode {
     /// Waits for all timers, and reads everything as consumers would.
     pub fn contents(&mut self) -> Contents {
         self.wait(2 * DELAY_MS_MAX);
+        self.await_retries();
         self.events.clear();
         let (topology, mut contents) = (self.topology().clone(), Contents::new());
         for namespace in topology.namespaces() {
