@@ -7,6 +7,7 @@ mod copies;
 mod exhaustions;
 mod floods;
 mod fuzz_corpus;
+mod hold;
 mod openwire_interop;
 mod outside_outages;
 mod outside_users;
