@@ -22,7 +22,7 @@ use crate::topology::{
 };
 
 pub const LOST_AND_FOUND: &str = "lost+found";
-/// RocketMQ's bits for reading and writing.
+/// The permission bits of a topic.
 const READ_AND_WRITE: u32 = 6;
 
 /// A replay from its first gap on.
