@@ -37,8 +37,10 @@ pub struct IndexWalk<'r> {
     reader: &'r BackupReader,
     index: MessageIndex<'r>,
     next: Position,
-    page: Option<(PageSlot, Result<Box<[IndexEntry]>, String>)>,
+    page: Option<(PageSlot, ReadPage)>,
 }
+
+type ReadPage = Result<Box<[IndexEntry]>, String>;
 
 /// Records that were read together.
 pub struct BackupRecords(BTreeMap<MessageRef, Result<LoadedRecord, String>>);
