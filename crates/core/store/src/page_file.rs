@@ -280,6 +280,9 @@ impl PageAllocator {
     /// current.
     pub fn recovered(slots: u32, kept: Vec<PageSlotSet>) -> PageAllocator {
         let live = kept.last().cloned().unwrap_or_default();
+        // A file that was cut lacks slots that are still in use. No new page may get them.
+        let named_ends = kept.iter().filter_map(|pages| pages.iter().last());
+        let slots = named_ends.fold(slots, |slots, last| slots.max(last.0 + 1));
         let mut pages = PageAllocator {
             next: slots,
             kept,
@@ -462,6 +465,23 @@ mod tests {
             slots.checkpoint_done();
         }
         assert_eq!(slots.take(page(4)), a);
+    }
+
+    #[test]
+    fn slots_that_a_cut_file_lacks_stay_in_use() {
+        let named = [0, 2, 3].map(PageFileSlot);
+        let mut slots = PageAllocator::recovered(1, vec![named.into_iter().collect()]);
+        assert_eq!(slots.counts(), (3, 1));
+        let taken = [1, 2].map(|byte| slots.take(page(byte)));
+        assert_eq!(taken, [1, 4].map(PageFileSlot));
+        for slot in named.into_iter().chain(taken) {
+            slots.free(slot);
+        }
+        for _ in 0..2 {
+            slots.checkpoint_begun(PageSlotSet::default());
+            slots.checkpoint_done();
+        }
+        assert_eq!(slots.counts(), (0, 5));
     }
 
     #[test]
