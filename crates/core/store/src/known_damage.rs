@@ -3,6 +3,7 @@
 use crate::api::Completion;
 use crate::error::{LoadError, REMEDY_LOG, REMEDY_PAGES, StoreError};
 use crate::ids::{PageFileSlot, SegmentKey};
+use crate::log_queue::{JobPriority, LogJob};
 use crate::salvage::is_unreadable;
 use crate::store::Store;
 
@@ -61,6 +62,9 @@ impl Store {
             && self.damage.iter().all(|known| known.part != part)
             && self.has_part(part);
         if is_new {
+            if matches!(part, DamagedPart::Segment(_)) && !self.is_member() {
+                self.queue.push(LogJob::CheckActiveFile, JobPriority::Soon);
+            }
             self.damage.push(KnownDamage {
                 part,
                 cause: error.cause(),

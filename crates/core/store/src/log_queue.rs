@@ -38,6 +38,8 @@ pub(crate) enum LogJob {
     /// Gives the space of these ascending slots back to the file system.
     Release(Vec<PageFileSlot>),
     Checkpoint(Box<CheckpointRequest>),
+    /// Begins a new segment if the file of the active one was deleted.
+    CheckActiveFile,
     /// Seals the log and ends the log thread.
     Close,
 }

@@ -276,6 +276,7 @@ impl LogThread {
                 LogJob::Page(slot, bytes) => pages.push((slot, bytes)),
                 LogJob::Release(slots) => self.pages.file.release(&slots),
                 LogJob::Checkpoint(order) => group.checkpoint = Some(order),
+                LogJob::CheckActiveFile => self.log.leave_deleted_file(),
                 LogJob::Close => next = LogThreadNext::End,
             }
         }

@@ -200,6 +200,18 @@ impl LogWriter {
         }
     }
 
+    /// A deleted file still takes writes, but no reader and no start finds them. The next call starts a new segment.
+    #[cold]
+    pub fn leave_deleted_file(&mut self) {
+        let opened = self
+            .disk
+            .open(&SegmentKey::uncompacted(self.active.number).file());
+        let is_deleted = opened.is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+        if is_deleted && matches!(self.stage, WriterStage::Open) {
+            self.stage = WriterStage::Ending(UnusedSpace::Free);
+        }
+    }
+
     /// Voids entries. The next call makes that durable, and starts the next segment. On a full disk, the unused
     /// space of the closed segment makes up for the spare that this takes.
     pub fn truncate(&mut self, truncation: LogTruncation) -> Result<(), StoreError> {

@@ -89,7 +89,7 @@ pub struct Store {
     tail: TailCache,
     reads: ReadCache,
     pub(crate) pages: PageAllocator,
-    queue: Arc<LogQueue>,
+    pub(crate) queue: Arc<LogQueue>,
     tasks: Arc<StoreTasks>,
     outbox: Arc<StoreEvents>,
     pub(crate) table: Arc<Mutex<SegmentTable>>,

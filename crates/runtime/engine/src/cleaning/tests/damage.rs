@@ -606,3 +606,19 @@ fn damaged_spilled_messages_are_counted() {
     let lost = 3000 - node.delivered().len() as u64;
     assert_eq!(node.reported(), [("fleeting", lost)]);
 }
+
+#[test]
+fn new_messages_avoid_an_active_segment_that_is_known_to_be_deleted() {
+    let (mut node, queue, _) = filled();
+    let destinations = [Destination::Queue(queue)];
+    node.send(MESSAGES..MESSAGES + 5, &destinations);
+    let (active, _) = node.place(MESSAGES + 4).unwrap();
+    node.disk.remove(&active).unwrap();
+    // Any damage makes the log look for its file.
+    node.flip(101);
+    node.drain(queue);
+    node.send(MESSAGES + 5..MESSAGES + 10, &destinations);
+    for number in MESSAGES + 5..MESSAGES + 10 {
+        assert!(node.place(number).is_some(), "no file has {number}");
+    }
+}
