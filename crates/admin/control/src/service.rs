@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, BufWriter, PipeWriter, Read, Write};
 use std::net::SocketAddr;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use api::socket;
 use broker::limits_met::Limit;
 use config::{ImageData, ListenerName, SharedStore};
 use logins::LoginService;
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
 use server::auth::remote_logins::RemoteLogins;
@@ -51,6 +51,11 @@ use crate::tables::{self, ServiceTables};
 const CONNECTIONS_MAX: usize = 16;
 /// While they wait, the service looks for a free place this often.
 const FULL_PAUSE: Duration = Duration::from_millis(2);
+/// A full XFS refuses even the file of a socket. It is tried again after this time.
+const ROOM_PAUSE: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 100_000_000,
+};
 /// The longest request: definitions of some 100,000 queues.
 const REQUEST_BYTES_MAX: u64 = 32 << 20;
 /// A client that neither sends nor reads for this time is disconnected.
@@ -114,11 +119,23 @@ pub struct ControlState {
 impl ControlService {
     /// The caller must hold the lock of the data directory.
     pub fn start(state: ControlState) -> io::Result<ControlService> {
-        let listener = socket::listen(&state.data_dir)?;
-        listener.set_nonblocking(true)?;
+        let listener = match listen(&state.data_dir) {
+            Err(error) if is_disk_full(&error) => {
+                tracing::warn!(
+                    "local commands cannot reach this server until the disk has room for its socket; use the \
+                     HTTP API meanwhile: {error}"
+                );
+                None
+            }
+            listener => Some(listener?),
+        };
         let (ended, end) = io::pipe()?;
         let state = Arc::new(state);
         let accept = move || {
+            let later = || listen_with_room(&mut || listen(&state.data_dir), &ended);
+            let Some(listener) = listener.or_else(later) else {
+                return;
+            };
             let mut was_full = false;
             while is_asked(&listener, &ended) {
                 // Each thread of a connection has a reference to the state, and so has this one.
@@ -137,6 +154,40 @@ impl ControlService {
             .name("control".to_owned())
             .spawn(accept)?;
         Ok(ControlService { _end: end })
+    }
+}
+
+fn listen(data_dir: &Path) -> io::Result<UnixListener> {
+    let listener = socket::listen(data_dir)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
+/// Repeats `listen` while the disk is full. `None`: the service has ended, or there is another obstacle.
+fn listen_with_room<T>(
+    listen: &mut dyn FnMut() -> io::Result<T>,
+    ended: &io::PipeReader,
+) -> Option<T> {
+    loop {
+        match poll(&mut [PollFd::new(ended, PollFlags::IN)], Some(&ROOM_PAUSE)) {
+            Ok(0) | Err(rustix::io::Errno::INTR) => {}
+            Ok(_) | Err(_) => return None,
+        }
+        match listen() {
+            Ok(listener) => return Some(listener),
+            Err(error) if is_disk_full(&error) => {}
+            Err(error) => {
+                tracing::warn!("`troika status` cannot reach this server: {error}");
+                return None;
+            }
+        }
     }
 }
 
@@ -480,5 +531,21 @@ impl<W: Write> AnswerWriter<W> {
             Some(error) => Err(error),
             None => self.out.flush(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_socket_comes_when_the_disk_has_room_unless_the_service_has_ended() {
+        let (ended, end) = io::pipe().unwrap();
+        let full = || Err(io::ErrorKind::StorageFull.into());
+        let mut attempts = [full(), full(), Ok(1), Ok(2)].into_iter();
+        let listen = &mut || attempts.next().unwrap();
+        assert_eq!(listen_with_room(listen, &ended), Some(1));
+        drop(end);
+        assert_eq!(listen_with_room(listen, &ended), None);
     }
 }
