@@ -210,13 +210,17 @@ fn files(checkpoint: &CheckpointFile, segments: &[&LogSegment]) -> Vec<BackupFil
 }
 
 /// Ends the log of a complete copy, as a server does when it stops: from then on, damage to its last
-/// entries cannot be taken for a torn write. Returns notes about damage that it has found.
+/// entries cannot be taken for a torn write. Returns notes about damage that it has found, except for
+/// what a start passes over.
 pub fn seal_backup(copy: Arc<dyn Disk>) -> Result<Vec<String>, StoreError> {
     let copy = CheckedLog::read(Arc::new(LockedDisk::hold(copy)?))?;
-    match copy.node() {
-        Some(node) => Ok(copy.recover(node)?.notes),
-        None => Ok(vec!["the copy is empty".to_owned()]),
-    }
+    let Some(node) = copy.node() else {
+        return Ok(vec!["the copy is empty".to_owned()]);
+    };
+    let passed = copy.passed_notes().to_vec();
+    let mut notes = copy.recover(node)?.notes;
+    notes.retain(|note| !passed.contains(note));
+    Ok(notes)
 }
 
 /// The files of a data directory that no server uses.

@@ -19,6 +19,8 @@ pub struct BackupFileReader {
     offset: u64,
     /// `None`: nothing is verified.
     segment: Option<SegmentLocation>,
+    passes_damage: bool,
+    damage: Option<StoreError>,
 }
 
 impl BackupFileReader {
@@ -33,6 +35,8 @@ impl BackupFileReader {
             bytes: length.min(file.bytes),
             offset: 0,
             segment: None,
+            passes_damage: false,
+            damage: None,
         })
     }
 
@@ -61,6 +65,30 @@ impl BackupFileReader {
         Ok(reader)
     }
 
+    /// Like [`BackupFileReader::verifying`], but from its first damage on, a segment is returned as it is. The caller
+    /// must decide about the [damage](BackupFileReader::take_damage).
+    pub fn passing_damage(
+        disk: &dyn Disk,
+        file: &BackupFile,
+    ) -> Result<BackupFileReader, StoreError> {
+        match BackupFileReader::verifying(disk, file) {
+            Ok(reader) => Ok(BackupFileReader {
+                passes_damage: true,
+                ..reader
+            }),
+            Err(damage) if damage.is_corrupt() => Ok(BackupFileReader {
+                damage: Some(damage),
+                ..BackupFileReader::plain(disk, file)?
+            }),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The first damage that it has passed.
+    pub fn take_damage(&mut self) -> Option<StoreError> {
+        self.damage.take()
+    }
+
     /// The size of all chunks together.
     pub fn bytes(&self) -> u64 {
         self.bytes
@@ -73,8 +101,12 @@ impl BackupFileReader {
             return Ok(None);
         }
         let limit = self.bytes.min(start + CHUNK_BYTES as u64);
-        self.offset = match self.segment {
-            Some(at) => self.verify_entries(at, limit)?,
+        self.offset = match self.segment.map(|at| self.verify_entries(at, limit)) {
+            Some(Err(damage)) if self.passes_damage && damage.is_corrupt() => {
+                (self.segment, self.damage) = (None, Some(damage));
+                limit
+            }
+            Some(end) => end?,
             None => limit,
         };
         let ended = || StoreError::io(&self.name, "read")(std::io::ErrorKind::UnexpectedEof.into());

@@ -11,6 +11,7 @@ use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::{node_id, segment_files};
 use crate::disk::Disk;
 use crate::error::{LoadError, StoreError};
+use crate::examination::{LogExaminer, LogHole};
 use crate::ids::{LogIndex, LogShard, NodeId, PageFileSlot, RecordId, SegmentKey};
 use crate::loaded_record::LoadedRecord;
 use crate::lock::DataDirLock;
@@ -322,6 +323,17 @@ impl Inspection {
             RecordReader::new(self.disk.clone(), self.node.unwrap_or(NodeId(0)), table)
         });
         reader.load(ids, deliver);
+    }
+
+    /// The records of a needed segment that a server could not load, ascending.
+    pub fn holes(&self, shard: LogShard, key: SegmentKey) -> Result<Vec<LogHole>, StoreError> {
+        let table = self.scan.as_ref().map(|scan| scan.table.clone());
+        let examiner = LogExaminer {
+            disk: self.disk.clone(),
+            node: self.node.unwrap_or(NodeId(0)),
+            table: Arc::new(Mutex::new(table.unwrap_or_default())),
+        };
+        examiner.holes(shard, key)
     }
 
     /// Every valid entry in any segment, even if a start is refused. Voided entries are left out,

@@ -10,11 +10,15 @@ use std::sync::Arc;
 
 use broker::id::{Durability, Index, NamespaceId, PartitionId, QueueId};
 use broker::node::Node;
-use broker::shard_state::{PageOwner, StoredRange};
+use broker::shard_state::{LostMessages, PageOwner, StoredRange};
 use broker::topology::Topology;
-use store::{Disk, FileDisk, Inspection, PageFileSlot, ReadOnlyDisk, StoreError};
+use store::{
+    Disk, FileDisk, Inspection, LogIndex, PageFileSlot, ReadOnlyDisk, RecordId, RecordSlot,
+    SegmentKey, StoreError,
+};
 
-use crate::{EngineError, EngineSettings, restore, upgrade};
+use crate::damage::counted_records;
+use crate::{EngineError, EngineSettings, SHARD, restore, to_store, upgrade};
 
 pub use crate::repair::{RepairPlan, RepairProgress, RepairReport, RepairStep};
 pub use store::SegmentState;
@@ -101,6 +105,46 @@ impl OfflineDataDir {
             }
         };
         Ok(Some(contents(&node, replayed, &self.damaged_pages())))
+    }
+
+    /// How many messages in these segments are unreadable, still needed, and not set aside by the server whose
+    /// directory is `server`.
+    pub fn unreported_losses(
+        &self,
+        segments: &[SegmentKey],
+        server: &dyn Disk,
+    ) -> Result<u64, EngineError> {
+        let mut holes = Vec::new();
+        for key in segments {
+            holes.extend(
+                self.survey
+                    .holes(SHARD, *key)?
+                    .into_iter()
+                    .map(|it| it.records),
+            );
+        }
+        if holes.is_empty() {
+            return Ok(0);
+        }
+        holes.sort_by_key(|ids| *ids.start());
+        let counted = counted_records(server);
+        let id = |index: Index, slot| {
+            RecordId::new(SHARD, LogIndex::new(index.0), RecordSlot::new(slot))
+        };
+        let hole_from = |id: RecordId| holes.get(holes.partition_point(|ids| *ids.end() < id));
+        let lost = LostMessages {
+            contains: &|index, slot| {
+                let id = id(index, slot);
+                hole_from(id).is_some_and(|ids| ids.contains(&id)) && !counted.contains(id)
+            },
+            touches: &|entries| {
+                let hole = hole_from(id(*entries.start(), 0));
+                hole.is_some_and(|ids| ids.start().index().number() <= entries.end().0)
+            },
+        };
+        let mut node = restore::inspected(&self.survey)?.node;
+        let read = &mut |slot| Some(self.survey.page(to_store(slot)).ok()?.to_vec());
+        Ok(node.drop_lost_messages(&lost, read).values().sum())
     }
 
     /// The last entry, if the log is that of a cluster's member.

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use engine::backup::{Index, make_single};
-use engine::offline::OfflineDataDir;
+use engine::offline::{OfflineDataDir, SegmentState};
 use engine::{EngineError, EngineSettings};
-use store::{Disk, FileDisk, ReadOnlyDisk};
+use store::{BackupFile, Disk, FileDisk, ReadOnlyDisk, StoreError};
 use troika::backup_format::LogEnd;
 
 use super::error::{BackupError, store_error};
@@ -29,7 +29,11 @@ fn open(dir: &Path, disk: Arc<dyn Disk>) -> Result<OfflineDataDir, BackupError> 
 
 /// Checks that a server would start with the files of `disk`, which is `dir` or a view of it. It reads the checkpoint,
 /// its pages and the log after it, but no older entries.
-pub fn check_start(dir: &Path, disk: Arc<dyn Disk>, end: LogEnd) -> Result<(), BackupError> {
+pub fn check_start(
+    dir: &Path,
+    disk: Arc<dyn Disk>,
+    end: LogEnd,
+) -> Result<OfflineDataDir, BackupError> {
     let directory = open(dir, disk)?;
     let survey = directory.survey();
     if let LogEnd::Member(index) = end {
@@ -48,7 +52,39 @@ pub fn check_start(dir: &Path, disk: Arc<dyn Disk>, end: LogEnd) -> Result<(), B
             return Err(damaged(dir, damage));
         }
     }
-    Ok(())
+    Ok(directory)
+}
+
+/// Accepts damage to the segments of a single node if a restore would lose nothing that the server has not set aside.
+/// `directory` has the listed `files` of the server in `dir`. Returns a warning, unless there is no `damage`.
+pub fn accept_damage(
+    dir: &Path,
+    directory: &OfflineDataDir,
+    files: &[BackupFile],
+    damage: &[StoreError],
+) -> Result<Option<String>, BackupError> {
+    let (Some(first), Some(last)) = (damage.first(), damage.last()) else {
+        return Ok(None);
+    };
+    // A copy has no record of its last sync, so a start would take a damaged end for a torn write.
+    let listed = files.iter().rfind(|file| file.name.starts_with("log/"));
+    let is_whole = listed.zip(directory.survey().segments.last()).is_some_and(
+        |(file, row)| matches!(row.state, SegmentState::Needed { end, .. } if end == file.bytes),
+    );
+    if !is_whole {
+        return Err(damaged(dir, last.cause()));
+    }
+    let segments = Vec::from_iter(damage.iter().filter_map(StoreError::segment));
+    let cause = first.cause();
+    match directory.unreported_losses(&segments, &ReadOnlyDisk::new(dir))? {
+        0 => Ok(Some(format!(
+            "{cause}; the damage was copied, and hits no message but those that are settled or set aside"
+        ))),
+        messages => Err(damaged(
+            dir,
+            format!("{cause}; lost messages that the server has not set aside yet: {messages}"),
+        )),
+    }
 }
 
 /// For files without a manifest: checks every checksum, and that a server would start.

@@ -2,6 +2,8 @@
 //!
 //! One pass reads each file, verifies its log entries, computes its checksum and writes it. Meanwhile another thread
 //! checks that a server would start with these files. The node id is written only after both have succeeded.
+//!
+//! A damaged segment of a single node is copied as it is, and [accepted](accept_damage) if it costs nothing more.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,10 +17,10 @@ use std::{panic, thread};
 
 use config::earlier_dialect;
 use engine::copy_marks::{BACKUP_UNFINISHED, MANIFEST};
-use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk};
+use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk, StoreError};
 use troika::backup_format::{ArchiveWriter, FileSum, LogEnd, Manifest, is_listable};
 
-use super::check::{check_start, finish_log};
+use super::check::{accept_damage, check_start, finish_log};
 use super::directory_writer::{DirectoryWriter, Reserve, remove_entries};
 use super::earlier::EarlierBackup;
 use super::error::{BackupError, io_error, store_error};
@@ -167,38 +169,47 @@ impl Backup<'_> {
         };
         let (listed, end) = (Arc::new(ListedDisk::new(data_dir, &held.files)), self.end());
         let linkable = self.linkable().len();
+        let mut damage = Vec::new();
         let copied = thread::scope(|scope| {
             let check = scope.spawn(move || check_start(data_dir, listed, end));
             for (place, file) in files.iter().enumerate() {
                 let earlier = earlier.as_deref_mut().filter(|_| place < linkable);
-                let sum = self.transfer(file, &mut output, earlier, summary)?;
+                let (sum, passed) = self.transfer(file, &mut output, earlier, summary)?;
+                damage.extend(passed);
                 sums.insert(file.name.clone(), sum);
-                // The check opens each segment, too.
-                held.release(if check.is_finished() { place + 1 } else { 0 })?;
+                // The check opens each segment, too, and damaged ones are read again.
+                let is_free = check.is_finished() && damage.is_empty();
+                held.release(if is_free { place + 1 } else { 0 })?;
             }
             self.progress.step("checking", None);
             let checked = check.join();
-            checked.unwrap_or_else(|panic| panic::resume_unwind(panic))
+            let directory = checked.unwrap_or_else(|panic| panic::resume_unwind(panic))?;
+            accept_damage(data_dir, &directory, files, &damage)
         });
         // If the server has ended the backup, that explains a missing or changed file.
         held.release(files.len())?;
-        copied?;
-        let sum = self.transfer(node, &mut output, None, summary)?;
+        summary.warnings.extend(copied?);
+        let (sum, _) = self.transfer(node, &mut output, None, summary)?;
         sums.insert(node.name.clone(), sum);
         Ok(sums)
     }
 
-    /// Links or copies one file.
+    /// Links or copies one file. Returns its sum, and its first damage.
     fn transfer(
         &self,
         file: &BackupFile,
         output: &mut Output<'_>,
         earlier: Option<&mut EarlierBackup>,
         summary: &mut BackupSummary,
-    ) -> Result<FileSum, BackupError> {
+    ) -> Result<(FileSum, Option<StoreError>), BackupError> {
         let data_dir = self.data_dir;
         let open = || {
-            let opened = BackupFileReader::verifying(&ReadOnlyDisk::new(data_dir), file);
+            let disk = ReadOnlyDisk::new(data_dir);
+            let opened = match self.end() {
+                // Another member has what this one lacks.
+                LogEnd::Member(_) => BackupFileReader::verifying(&disk, file),
+                LogEnd::Open | LogEnd::Sealed => BackupFileReader::passing_damage(&disk, file),
+            };
             opened.map_err(store_error(data_dir))
         };
         let (mut shown_bytes, name) = (0, &file.name);
@@ -208,11 +219,12 @@ impl Backup<'_> {
             self.progress.add(read_bytes.saturating_sub(shown_bytes));
             shown_bytes = shown_bytes.max(read_bytes);
         };
-        if let Some(earlier) = earlier.filter(|earlier| earlier.may_have(file))
-            && let Some(sum) = earlier.link(name, data_dir, open()?, &mut show)?
-        {
-            summary.linked_bytes += sum.bytes;
-            return Ok(sum);
+        if let Some(earlier) = earlier.filter(|earlier| earlier.may_have(file)) {
+            let mut reader = open()?;
+            if let Some(sum) = earlier.link(name, data_dir, &mut reader, &mut show)? {
+                summary.linked_bytes += sum.bytes;
+                return Ok((sum, reader.take_damage()));
+            }
         }
         let (mut reader, mut sum) = (open()?, FileSum::default());
         output.begin_file(name, reader.bytes())?;
@@ -222,7 +234,7 @@ impl Backup<'_> {
             show(sum.bytes);
         }
         summary.copied_bytes += sum.bytes;
-        Ok(sum)
+        Ok((sum, reader.take_damage()))
     }
 
     /// The sums after [`finish_log`], which has changed, added or removed the last segments.
@@ -263,7 +275,13 @@ impl Backup<'_> {
     fn bytes(&self) -> Result<u64, BackupError> {
         let size = |file: &BackupFile| {
             let path = self.data_dir.join(&file.name);
-            let metadata = fs::metadata(&path).map_err(io_error(&path))?;
+            let metadata = fs::metadata(&path).map_err(|error| match error.kind() {
+                std::io::ErrorKind::NotFound => BackupError::Damaged {
+                    path: self.data_dir.into(),
+                    damage: format!("{:?} is missing", file.name),
+                },
+                _ => io_error(&path)(error),
+            })?;
             Ok(metadata.len().min(file.bytes))
         };
         self.held.files.iter().map(size).sum()

@@ -50,7 +50,7 @@ impl EarlierBackup {
         &mut self,
         name: &str,
         data_dir: &Path,
-        mut source: BackupFileReader,
+        source: &mut BackupFileReader,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<FileSum>, BackupError> {
         let link = self.target.join(name);

@@ -122,7 +122,7 @@ impl Source {
             Some(manifest) => {
                 progress.step("checking", None);
                 finish_log(dir, manifest.end)?;
-                check_start(dir, Arc::new(ReadOnlyDisk::new(dir)), LogEnd::Sealed)
+                check_start(dir, Arc::new(ReadOnlyDisk::new(dir)), LogEnd::Sealed).map(drop)
             }
             None => {
                 verify(dir, progress)?;

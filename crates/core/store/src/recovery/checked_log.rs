@@ -102,6 +102,11 @@ impl CheckedLog {
         self.found.as_ref()?.scan.cut_end.as_ref()
     }
 
+    /// The notes about damage that the state does not depend on.
+    pub fn passed_notes(&self) -> &[String] {
+        self.found.as_ref().map_or(&[], |it| &it.scan.passed.notes)
+    }
+
     /// Whether the replay returns this entry with damaged records.
     pub fn has_lost_records(&self, entry: &LogEntry) -> bool {
         let passed = self.found.as_ref().map(|found| &found.scan.passed);
