@@ -122,10 +122,13 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
     let panics = panics.map(|panic| format!("The front end of {} has panicked", panic.frontend));
     let damaged = cluster.members.iter().filter(|member| member.is_damaged());
     let damaged = damaged.map(|member| format!("The log of {} is damaged", member.name));
-    let mut faults = damaged
-        .chain(request.handle.ask(ReportDamage)?)
-        .chain(request.handle.ask(TakeDamageReport)?.sentences())
-        .chain(panics);
+    let mut losses = request.handle.ask(ReportDamage)?;
+    losses.extend(request.handle.ask(TakeDamageReport)?.sentences());
+    // They name queues and users of any virtual host.
+    if !losses.is_empty() && !request.user.is_monitoring() {
+        losses = vec!["The data of this node has damage".to_owned()];
+    }
+    let mut faults = damaged.chain(losses).chain(panics);
     match faults.next() {
         Some(fault) if !has_others => reply(HealthCheck {
             alarms: Some(Vec::new()),

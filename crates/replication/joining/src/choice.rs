@@ -151,7 +151,8 @@ fn rejoin(
         .iter()
         .partition(|node| node.view().is_some_and(is_own));
     if ours.is_empty() && others.is_empty() {
-        let text = "this node must join anew, but no other member answers; it keeps its data";
+        let text = "this node must join anew, but no other member answers; it keeps its data. If all members run and \
+                    say this, stop them: `troika restore DIR --salvage --data-dir NEW` makes a single node of one";
         return Err(Passing(text.to_owned()));
     }
     if ours.is_empty() {

@@ -45,8 +45,9 @@ pub enum EngineError {
     MemberFileMissing,
     #[error(
         "the data directory belongs to a member of a cluster, and a repair would make it differ from \
-         the others; start it as it is, and it copies intact data from them. If it does not start, move the \
-         directory away, so that this node joins anew"
+         the others; start it as it is, and it copies intact data from them. If it does not start and another \
+         member serves, move the directory away, so that this node joins anew. If no member starts, keep all \
+         directories: `troika restore DIR --salvage --data-dir NEW` makes a single node of one"
     )]
     RepairOnMember,
     #[error("{0}")]

@@ -38,7 +38,7 @@ pub fn verify(directory: &OfflineDataDir) -> VerifyReport {
         bar.set_position(step.bytes_done);
         if let Some(damage) = step.damage {
             checked.damages += 1;
-            bar.suspend(|| say!("damage: {damage}"));
+            bar.suspend(|| say!("damage: {}", words(directory, &damage)));
         }
         let at = |ms: u64| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms));
         let sum = VerifiedSegment {
@@ -61,7 +61,7 @@ pub fn known_damage(directory: &OfflineDataDir) -> VerifyReport {
     let checkpoints = directory.survey().checkpoints.iter();
     let mut damages = cut_end(directory);
     for damage in checkpoints.filter_map(|row| row.contents.as_ref().err()) {
-        say!("damage: {damage}");
+        say!("damage: {}", words(directory, damage));
         damages += 1;
     }
     VerifyReport {
@@ -74,4 +74,12 @@ pub fn known_damage(directory: &OfflineDataDir) -> VerifyReport {
 fn cut_end(directory: &OfflineDataDir) -> usize {
     let cut = directory.survey().cut_end.as_ref();
     cut.inspect(|cut| say!("damage: {cut}")).map_or(0, |_| 1)
+}
+
+/// For a single node, the last lines of the output have the remedy.
+fn words(directory: &OfflineDataDir, damage: &store::StoreError) -> String {
+    match directory.survey().member {
+        Some(_) => damage.to_string(),
+        None => damage.cause(),
+    }
 }

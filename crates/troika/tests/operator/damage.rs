@@ -229,6 +229,11 @@ fn a_damaged_message_is_set_aside_and_reported_until_it_is_acknowledged() {
     let watcher = add_user(api, "watcher", "monitoring", ".*");
     let manager = add_user(api, "manager", "management", ".*");
     assert_eq!(route(&manager, "GET").status, 401);
+    for (login, sees_names) in [(&manager, false), (&watcher, true)] {
+        let check = call(api, login, "GET", "/health/checks/alarms", "");
+        let has_names = check.json().to_string().contains("orders");
+        assert_eq!((check.status, has_names), (503, sees_names));
+    }
     assert_eq!(route(&watcher, "DELETE").status, 401);
     assert_eq!(route(&watcher, "GET").json()["messages"], 1);
     assert_eq!(route(GUEST, "DELETE").json()["queues"][0]["name"], "orders");
@@ -272,4 +277,33 @@ fn a_cluster_sets_aside_only_what_no_member_has() {
     assert_eq!(Vec::from_iter(received), ["order-0", "order-1", "order-2"]);
     let lost = |node| json(&cluster.dir(node), "damage show")["messages"].as_u64();
     assert_eq!((0..3).map(lost).sum::<Option<u64>>(), Some(1));
+}
+
+#[test]
+fn members_that_all_start_with_damage_name_a_salvage_that_serves() {
+    let mut cluster = SmallCluster::new(3);
+    (0..3).for_each(|node| cluster.start_as(node, "voter", 3));
+    let [leader, ..] = whole(&cluster);
+    done(&cluster.dir(leader), "queue declare orders");
+    for body in ["order-lost", "order-kept"] {
+        let send = format!("send queue://orders --body {body}");
+        done(&cluster.dir(leader), &send);
+    }
+    let has_it = |node| {
+        let said = troika(&cluster.dir(node), "backup copy");
+        said.status.success().then_some(())
+    };
+    (0..3).for_each(|node| cluster.until("it has all messages", || has_it(node)));
+    cluster.servers.fill_with(|| None);
+    (0..3).for_each(|node| overwrite(&cluster.dir(node), "order-lost", b"O"));
+    (0..3).for_each(|node| cluster.start(node));
+    let server = cluster.servers[leader].as_ref().unwrap();
+    server.says("`troika restore DIR --salvage --data-dir NEW`");
+    cluster.servers.fill_with(|| None);
+    let single = cluster.dir(leader).join("single");
+    fs::create_dir(&single).unwrap();
+    done(&single, "restore ../data --salvage");
+    let _server = start(&single);
+    assert_eq!(done(&single, "receive orders --count 1"), "order-kept\n");
+    assert_eq!(json(&single, "damage show")["messages"], 1);
 }
