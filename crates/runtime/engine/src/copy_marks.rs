@@ -3,6 +3,7 @@
 //! Both commands write a mark before their first file, and remove it after their last. A start refuses a directory with
 //! a mark: it would serve a part of the data, the wrong data, or none.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -39,12 +40,31 @@ pub fn refuse_unfinished(dir: &Path) -> Result<(), StoreError> {
     } else {
         return Ok(());
     };
+    Err(refusal(dir, text))
+}
+
+/// Fails if `dir` is a backup with hard-linked segments. A write to one would damage the other backups.
+pub fn refuse_shared(dir: &Path) -> Result<(), StoreError> {
+    let is_shared = |file: fs::Metadata| file.is_file() && file.nlink() > 1;
+    let segments = fs::read_dir(dir.join("log"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    if !dir.join(MANIFEST).exists() || !segments.flat_map(|it| it.metadata()).any(is_shared) {
+        return Ok(());
+    }
+    let text = "it is a backup that shares files with others, and a change would damage them; copy it \
+        with `troika restore`, and add --salvage if it is damaged";
+    Err(refusal(dir, text.to_owned()))
+}
+
+fn refusal(dir: &Path, text: String) -> StoreError {
     let refusal = StoreError::Io {
         file: String::new(),
         what: "use",
         source: io::Error::other(text),
     };
-    Err(refusal.within(dir))
+    refusal.within(dir)
 }
 
 /// For whoever changes the files of a directory that may be a backup: its manifest no longer describes them.

@@ -18,6 +18,7 @@ pub enum Consent {
 
 /// Says what will be lost, and repairs the directory after the operator has agreed.
 pub fn repair(dir: &Path, consent: Consent) -> Result<(), String> {
+    copy_marks::refuse_shared(dir).map_err(|error| error.to_string())?;
     let plan = plan(dir, &Progress::start())?;
     say!("\n{}", preview(plan.report()).join("\n"));
     if consent == Consent::Ask && !confirm()? {

@@ -134,6 +134,7 @@ impl ServingProcess {
         let (parts, log) = (self.parts.clone(), Arc::clone(&self.log));
         let operated = std::mem::take(&mut self.operated);
         copy_marks::refuse_unfinished(&self.config.data_dir.0)?;
+        copy_marks::refuse_shared(&self.config.data_dir.0)?;
         let open =
             || Server::open_claimed(lock, &self.config, parts, requests, log, damage, operated);
         let mut server = signals.run_interruptible(open)?;

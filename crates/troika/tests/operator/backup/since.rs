@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::{flip, served, server_with, shell};
 use crate::control::{done, warnings};
+use crate::server::{command, refusal};
 
 const FIRST: &str = "log/0000000001.log";
 
@@ -34,6 +35,14 @@ fn a_second_backup_links_the_sealed_segments_and_is_complete() {
     let linked = format!("linked {sealed_bytes} more");
     assert!(answer.contains(&linked), "{answer}");
     assert!(shares_first_segment(dir, "monday", "tuesday"));
+    // Nothing may write to a shared segment.
+    let mut serve = command(dir);
+    serve.args(["--data-dir", "tuesday"]);
+    assert!(refusal(serve).contains("shares files with others"));
+    shell(
+        dir,
+        "$0 inspect tuesday --repair --yes 2>&1 | grep 'shares files with others'",
+    );
     assert_eq!(restored(dir, "monday"), [1, 2, 3]);
     fs::remove_dir_all(dir.join("monday")).unwrap();
     assert_eq!(restored(dir, "tuesday"), [1, 2, 3, 4]);
