@@ -13,7 +13,7 @@ use broker::properties::Value;
 use broker::record::Record;
 use broker::shard_state::{EntryLookup, IndexPages, QueueState, RecallMark, entries_from};
 use broker::streams::PackedMessages;
-use store::{LoadedRecord, RecordId};
+use store::{LoadError, LoadedRecord, RecordId};
 
 use crate::offline::OfflineDataDir;
 use crate::{EngineError, EngineSettings, restore, to_store, upgrade};
@@ -90,7 +90,7 @@ impl BackupReader {
         ids.dedup();
         let mut records = BTreeMap::new();
         self.directory.survey().records(&ids, |id, record| {
-            let mut record = record.map_err(|error| error.to_string());
+            let mut record = record.map_err(cause);
             if self.needs_upgrade {
                 record = record.and_then(|old| match upgrade::record(&old) {
                     Ok(new) => Ok(new.as_slice().into()),
@@ -119,8 +119,16 @@ impl BackupReader {
 
     fn page(&self, slot: PageSlot) -> Result<Box<[IndexEntry]>, String> {
         let page = self.directory.survey().page(to_store(slot));
-        let page = page.map_err(|error| error.to_string())?;
+        let page = page.map_err(cause)?;
         entries_from(&page).map_err(|error| error.to_string())
+    }
+}
+
+/// Without the remedy, which is for a server's own directory.
+fn cause(error: LoadError) -> String {
+    match error {
+        LoadError::Failed(error) => error.cause(),
+        LoadError::Gone(_) => error.to_string(),
     }
 }
 

@@ -51,7 +51,19 @@ pub enum BackupError {
     Usage(&'static str),
 }
 
+/// What to do about damage in the source of a partial restore, which has no `--salvage`.
+pub const USE_INTACT_COPY: &str = "repeat the command with an intact copy of the backup";
+
 impl BackupError {
+    /// For a restore into the running server, whose own files need no repair.
+    pub fn of_partial_restore(self) -> CommandFailure {
+        match &self {
+            _ if !self.is_damage() => self.into(),
+            BackupError::Server(error) => format!("{}; {USE_INTACT_COPY}", error.cause()).into(),
+            _ => format!("{self}; {USE_INTACT_COPY}").into(),
+        }
+    }
+
     fn is_damage(&self) -> bool {
         let is_corrupt =
             matches!(self, BackupError::Server(EngineError::Store(it)) if it.is_corrupt());

@@ -1,16 +1,21 @@
 //! A backup that is read: a directory, or a tar archive in a file or on standard input.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{IsTerminal, Read, stdin};
+use std::fs::{self, File, Permissions};
+use std::io::{self, IsTerminal, Read, stdin};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use config::earlier_dialect;
 use engine::EngineError;
 use engine::copy_marks::{self, MANIFEST, RESTORE_DRAFT, SIZE};
 use engine::offline::OfflineDataDir;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
 use store::{BackupFile, BackupFileReader, ReadOnlyDisk, StoreError};
 use troika::backup_format::{
     ArchivePart, FileSum, LogEnd, MANIFEST_BYTES_MAX, Manifest, ManifestError, read_archive,
@@ -146,13 +151,29 @@ impl Source {
         {
             return Ok(OpenedBackup::InPlace(path.clone()));
         }
+        // A signal that comes before its thread has started is kept for it.
+        let signals = Signals::new([SIGINT, SIGTERM]).map_err(io_error(scratch))?;
+        // A backup has secret keys.
         let folder = tempfile::Builder::new()
             .prefix("troika-backup-")
+            .permissions(Permissions::from_mode(0o700))
             .tempdir_in(scratch);
         let folder = folder.map_err(io_error(scratch))?;
+        remove_on_signal(signals, folder.path().to_owned());
         self.unpack(folder.path(), Reserve::NONE, progress)?;
         Ok(OpenedBackup::Temporary(folder))
     }
+}
+
+fn remove_on_signal(mut signals: Signals, folder: PathBuf) {
+    thread::spawn(move || {
+        if let Some(signal) = signals.forever().next() {
+            // The other thread may add a file meanwhile.
+            let has_grown = |error: io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
+            while fs::remove_dir_all(&folder).is_err_and(has_grown) {}
+            let _ = emulate_default_handler(signal);
+        }
+    });
 }
 
 pub enum OpenedBackup {

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use api::client::{ControlClient, ControlClientError};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::topology::TopologyFact;
+use remoting::client::RemotingClient;
+use remoting::{RequestCode, Version};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -19,7 +24,7 @@ use crate::released_members::{self, ask, check_jobs_and_subscription, holds, row
 use crate::released_protocols::{check_mqtt, check_streams};
 use crate::server::{OperatorProcess, OperatorServer, free_address};
 use crate::upgrade::{copy, fixture};
-use crate::waiting::until;
+use crate::waiting::{dial, until};
 
 /// They need six batches.
 const MANY: u64 = 1300;
@@ -82,8 +87,12 @@ fn fill(port: u16) {
 }
 
 fn in_background(dir: &Path) -> OperatorProcess {
+    begin(dir, RESTORE)
+}
+
+fn begin(dir: &Path, words: &str) -> OperatorProcess {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
-    command.current_dir(dir).args(RESTORE.split(' '));
+    command.current_dir(dir).args(words.split(' '));
     command.args(["--data-dir", "data"]).stdout(Stdio::null());
     OperatorProcess::start(command.stderr(File::create(dir.join("errors")).unwrap()))
 }
@@ -169,8 +178,8 @@ fn a_queue_gets_only_the_messages_that_it_lacks() {
     until("it is returned", || ready(dir) == 5);
     holds(dir, "orders", &["1", "2", "4", "5", "3"]);
     says(
-        &done(dir, &format!("{RESTORE} --again")),
-        &["restored 0 messages"],
+        &fails(dir, &format!("{RESTORE} --again"), 1),
+        &["is not empty", "--as"],
     );
 
     done(dir, "queue purge orders");
@@ -181,6 +190,214 @@ fn a_queue_gets_only_the_messages_that_it_lacks() {
         &["restored 1 message"],
     );
     holds(dir, "orders", &["1", "2", "3", "4", "5"]);
+}
+
+#[test]
+fn a_repeated_or_empty_name_is_wrong_usage() {
+    let dir = tempfile::tempdir().unwrap();
+    for flags in [
+        "--queue a --queue b",
+        "--topic a --topic b",
+        "--vhost a --vhost b",
+        "--queue a --as b --as c",
+        "--queue a --as=",
+    ] {
+        fails(dir.path(), &format!("restore copy {flags}"), 2);
+    }
+}
+
+#[test]
+fn a_restore_that_adds_nothing_blocks_no_later_one() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2");
+    done(dir, "backup copy");
+    says(&done(dir, RESTORE), &["restored 0 messages"]);
+    done(dir, "queue purge orders");
+    send(dir, "orders", "new");
+    done(dir, RESTORE);
+    holds(dir, "orders", &["new", "1", "2"]);
+}
+
+#[test]
+fn the_backups_of_a_queue_and_of_its_restored_successor_double_nothing() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2");
+    done(dir, "backup copy");
+    done(dir, "queue delete orders");
+    done(dir, RESTORE);
+    done(dir, "backup later");
+    for [first, second] in [["later", "copy"], ["copy", "later"]] {
+        done(dir, "queue delete orders");
+        done(dir, &format!("restore {first} --queue orders"));
+        let error = fails(dir, &format!("restore {second} --queue orders"), 1);
+        says(&error, &["may have these messages already"]);
+        holds(dir, "orders", &["1", "2"]);
+    }
+    done(dir, "queue purge orders");
+    done(dir, "restore later --queue orders --again");
+    holds(dir, "orders", &["1", "2"]);
+}
+
+#[test]
+fn a_deleted_policy_does_not_cut_a_live_queue() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    done(dir, r#"policy set short ^orders {"max-length":1}"#);
+    done(dir, r#"policy set other ^other {"max-length":1}"#);
+    done(dir, "backup copy");
+    done(dir, "policy delete short");
+    done(dir, "policy delete other");
+    send(dir, "orders", "1 2 3");
+    says(
+        &done(dir, "restore copy --vhost /"),
+        &[
+            "create policy \"other\"",
+            "policy \"short\": it would apply",
+        ],
+    );
+    holds(dir, "orders", &["1", "2", "3"]);
+    assert_eq!(rows(&json(dir, "list policies")).count(), 1);
+}
+
+#[test]
+fn a_copy_neither_expires_nor_dead_letters() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare work");
+    let arguments = "message-ttl=3600000 expires=3600000 dead-letter-exchange= \
+        dead-letter-routing-key=work max-length=1";
+    let arguments = arguments.split(' ').map(|it| format!(" --argument x-{it}"));
+    done(
+        dir,
+        &format!("queue declare orders{}", String::from_iter(arguments)),
+    );
+    send(dir, "orders", "1");
+    done(dir, "backup copy");
+    says(
+        &done(dir, &format!("{RESTORE} --as look")),
+        &["a copy keeps its messages"],
+    );
+    // Other arguments would be refused.
+    done(dir, "queue declare look --argument x-max-length=1");
+    send(dir, "look", "2");
+    holds(dir, "look", &["2"]);
+    holds(dir, "work", &[]);
+}
+
+#[test]
+fn a_restore_raises_no_disk_alarm() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2");
+    done(dir, "backup copy");
+    done(dir, "queue purge orders");
+    let free = store::Disk::free_bytes(&store::FileDisk::new(dir)).unwrap();
+    let limit = free - engine::sizes::preallocated_bytes(dir) / 2;
+    done(dir, &format!("rabbitmqctl set_disk_free_limit {limit}"));
+    let error = fails(dir, &format!("{RESTORE} --as new"), 1);
+    says(
+        &error,
+        &["nothing was changed", "could raise the disk alarm"],
+    );
+    fails(dir, "queue peek new", 1);
+    says(&fails(dir, RESTORE, 1), &["could raise the disk alarm"]);
+    holds(dir, "orders", &[]);
+    done(dir, "rabbitmqctl set_disk_free_limit 1MB");
+    done(dir, RESTORE);
+    holds(dir, "orders", &["1", "2"]);
+}
+
+#[test]
+fn an_unpacked_archive_is_private_and_ends_with_ctrl_c() {
+    let (dir, _server, _) = started();
+    let (dir, scratch) = (dir.path(), tempfile::tempdir().unwrap());
+    let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+    command.current_dir(dir).env("TMPDIR", scratch.path());
+    command.args("restore - --queue orders --data-dir data".split(' '));
+    let (input, _silent) = std::io::pipe().unwrap();
+    let mut command = OperatorProcess::start(command.stdin(input));
+    let folder = || {
+        Some(
+            fs::read_dir(scratch.path())
+                .unwrap()
+                .next()?
+                .unwrap()
+                .path(),
+        )
+    };
+    until("it unpacks", || {
+        folder().is_some_and(|it| it.join("log").exists())
+    });
+    let mode = folder().unwrap().metadata().unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o700);
+    command.signal(Signal::INT);
+    assert!(!command.wait().success());
+    assert_eq!(folder(), None);
+}
+
+/// Sends to the topic `events` without a look at its route, and returns the code of the response.
+fn send_with_old_route(dir: &Path) -> i32 {
+    let status = json(dir, "status");
+    let port = row(&status["listeners"], "name", "remoting")["port"].as_u64();
+    let mut stream = dial(([127, 0, 0, 1], port.unwrap() as u16));
+    let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
+    let values = [
+        "PG",
+        "events",
+        "TBW102",
+        "4",
+        "0",
+        "0",
+        "1600000000000",
+        "0",
+    ];
+    let fields = Vec::from_iter(
+        ["a", "b", "c", "d", "e", "f", "g", "h"]
+            .into_iter()
+            .zip(values),
+    );
+    client.request_fields(RequestCode::SendMessageV2, &fields, b"new", &mut out);
+    stream.write_all(&out).unwrap();
+    let (mut code, mut buffer) = (None, [0; 4096]);
+    while code.is_none() {
+        let bytes = stream.read(&mut buffer).unwrap();
+        assert!(bytes > 0, "the server has closed the connection");
+        let read = client.receive(&buffer[..bytes], |command| {
+            code = Some(command.code);
+            Ok::<_, String>(())
+        });
+        read.unwrap();
+    }
+    code.unwrap()
+}
+
+#[test]
+fn a_topic_refuses_producers_until_its_restore_ends() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "topic declare events --queues 1");
+    done(dir, "send events paid --body old");
+    done(dir, "backup copy");
+    done(dir, "topic delete events");
+    done(dir, "rabbitmqctl set_disk_free_limit 1000000GB");
+    released_members::until(dir, "status", |status| status["disk_alarm"] == true);
+    let words = "restore copy --topic events";
+    let mut command = begin(dir, words);
+    let errors = || fs::read_to_string(dir.join("errors")).unwrap();
+    until("it waits", || errors().contains("waiting: the disk alarm"));
+    command.kill();
+    done(dir, "rabbitmqctl set_disk_free_limit 1MB");
+    released_members::until(dir, "status", |status| status["disk_alarm"] == false);
+    assert_eq!(send_with_old_route(dir), 16);
+    done(dir, words);
+    assert_eq!(send_with_old_route(dir), 0);
+    holds(dir, "events", &["old", "new"]);
 }
 
 /// Both servers go on from one backup, so their next messages have the same positions and ids.
@@ -265,7 +482,12 @@ fn a_damaged_record_costs_only_its_message() {
     fs::write(segment, bytes).unwrap();
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
-    says(&fails(dir, RESTORE, 1), &["the backup is damaged"]);
+    let error = fails(dir, RESTORE, 1);
+    says(&error, &["the backup is damaged", "an intact copy"]);
+    assert!(
+        !error.contains("--repair") && !error.contains("continues"),
+        "{error}"
+    );
     holds(dir, "orders", &["1", "3"]);
     done(dir, "restore intact --queue orders");
     holds(dir, "orders", &["1", "3", "damaged"]);
@@ -549,8 +771,7 @@ fn delayed_messages_keep_their_time_and_are_not_doubled() {
         done(dir, &format!("restore later --vhost {words}"));
     }
     assert_eq!(scheduled("trial"), before);
-    // The first restore has handled the other one.
-    assert_eq!(scheduled("/"), before[1..]);
+    assert_eq!(scheduled("/"), before);
 }
 
 #[test]

@@ -122,6 +122,19 @@ pub(super) fn store(
         LiveTarget::Delayed => find_delayed(&transfer, &mut messages)?,
         _ => compare_candidates(&transfer, &mut messages)?,
     }
+    if !is_original
+        && matches!(
+            transfer.target,
+            LiveTarget::Queue(_) | LiveTarget::Partition(_)
+        )
+    {
+        let mut times = missing_times(&messages).into_iter();
+        if times.any(progress.overlaps_other_source()) {
+            let text = "it may have these messages already: an earlier restore has added some of the same \
+                time from another queue or topic of that server; --as restores under another name";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+    }
     let commit = CommitBatch {
         session: transfer.session.id(),
         namespace: transfer.namespace,
@@ -153,6 +166,14 @@ pub(super) fn store(
         record_action(transfer.handle, done);
     }
     Ok(batch)
+}
+
+/// When the server first received each message that the target lacks.
+fn missing_times(messages: &[BatchMessage]) -> Vec<u64> {
+    let missing = messages
+        .iter()
+        .filter(|it| it.verdict == MessageVerdict::Missing);
+    missing.map(|it| it.record().envelope.received.0).collect()
 }
 
 /// Reads the records that the log has under the ids of the candidates.
@@ -482,7 +503,7 @@ impl LoopQuery for CommitBatch {
         if let Some(last) = self.messages.last() {
             let handled = self
                 .progress
-                .handled(self.from..last.position + 1, batch.restored);
+                .handled(self.from..last.position + 1, &missing_times(&self.messages));
             commands.push(self.session, Command::Bookmark(Box::new(handled)));
         }
         commands.commit(self.session, Token(0));

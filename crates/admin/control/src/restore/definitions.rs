@@ -1,4 +1,5 @@
-//! Creates the objects of a backup that the server lacks. An object that exists stays as it is.
+//! Creates the objects of a backup that the server lacks. An object that exists stays as it is, so no
+//! policy is created that would apply to an existing queue.
 //!
 //! No definition gives a user a right. A permission is restored only if it restricts a user who could otherwise do
 //! everything in the virtual host.
@@ -9,10 +10,10 @@ use api::restore::{DEFINITIONS_MAX, DefinitionOutcome, RestoredDefinition, Resto
 use broker::id::{Durability, NamespaceId};
 use broker::topology::{
     AddressSpec, BindingSpec, BindingTarget, BindingTargetName, ComponentChange, NamespaceSpec,
-    PartitionsSpec, QueueSpec, Router, Topology, TopologyAnswer, TopologyChange, TopologyFact,
-    TopologyScope,
+    PartitionsSpec, PolicySpec, QueueSpec, Router, Topology, TopologyAnswer, TopologyChange,
+    TopologyFact, TopologyScope,
 };
-use declarations::rocketmq::topic::WRITE;
+use declarations::rocketmq::topic::{WRITE, restore_mark};
 use server::mailbox::session::WORDS;
 use server::mailbox::{ControlHandle, TakeTopology};
 use server::setup::apply_changes::ApplyChanges;
@@ -155,10 +156,13 @@ fn plan_object(
                 TopologyChange::SetGroup(spec),
             )
         }
-        TopologyFact::PolicySet(spec) => (
-            scope.policy(spec.layer, &spec.name).is_some(),
-            TopologyChange::SetPolicy(spec),
-        ),
+        TopologyFact::PolicySet(spec) => {
+            let exists = scope.policy(spec.layer, &spec.name).is_some();
+            if !exists && matches_a_queue(scope, &spec) {
+                return Ok(DefinitionPlan::Withheld);
+            }
+            (exists, TopologyChange::SetPolicy(spec))
+        }
         TopologyFact::ComponentParameterSet { mut parameter, .. } if !parameter.is_reserved() => {
             parameter.intake = None;
             let known = scope.component_parameter(&parameter.component, &parameter.name);
@@ -187,6 +191,23 @@ fn plan_object(
         _ => return Err(invalid("this kind of object cannot be restored")),
     };
     Ok(DefinitionPlan::unless(exists, change))
+}
+
+/// Such a policy could drop or expire messages that are newer than the backup.
+fn matches_a_queue(scope: TopologyScope<'_>, spec: &PolicySpec) -> bool {
+    let (mut trial, mut spec) = (scope.topology().clone(), spec.clone());
+    spec.namespace = scope.namespace();
+    // If it is refused, the change itself says why.
+    let Ok(plan) = scope.plan(&TopologyChange::SetPolicy(spec.clone())) else {
+        return false;
+    };
+    plan.facts.iter().for_each(|fact| trial.apply(fact));
+    let trial = trial.scope(spec.namespace);
+    trial.policy(spec.layer, &spec.name).is_some_and(|policy| {
+        scope
+            .queues()
+            .any(|queue| trial.policy_matches_queue(policy, &queue.spec))
+    })
 }
 
 fn plan_binding(
@@ -219,13 +240,13 @@ fn plan_closed_topic(mut spec: AddressSpec) -> DefinitionPlan {
     let groups = spec.partitions_by_group().iter();
     spec.set_group_partitions(groups.map(|it| it.as_ref().map(close)).collect());
     DefinitionPlan::Change(vec![
-        progress::set(&progress::of_closed_topic(&spec.name), None),
+        progress::set(&restore_mark(&spec.name), None),
         TopologyChange::SetPartitions(spec),
     ])
 }
 
 fn plan_opening(scope: TopologyScope<'_>, spec: AddressSpec) -> DefinitionPlan {
-    let mark = progress::of_closed_topic(&spec.name);
+    let mark = restore_mark(&spec.name);
     if scope
         .component_parameter(progress::COMPONENT, &mark)
         .is_none()

@@ -4,7 +4,7 @@
 //! The parameter is named after the id of the target. So it outlasts the restore, and a queue that is deleted and
 //! created again has no progress. The next restore deletes the parameters of targets that no longer exist.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use api::restore::RestoreTransfer;
 use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
@@ -13,10 +13,11 @@ use broker::id::{AddressId, QueueId};
 use broker::topology::{
     BindingTargetName, ComponentChange, ComponentParameter, TopologyChange, TopologyScope,
 };
+use declarations::rocketmq::topic::RESTORE_COMPONENT;
 
 use crate::error::ControlError;
 
-pub(super) const COMPONENT: &str = "\0restore";
+pub(super) const COMPONENT: &str = RESTORE_COMPONENT;
 /// The parameter of the intake during one batch.
 pub(super) const INTAKE: &str = "intake";
 
@@ -27,6 +28,15 @@ pub(super) struct RestoreProgress {
     bookmark: Bookmark,
     /// Precedes the names of the source's numbers.
     source: String,
+    node: String,
+    source_id: u64,
+}
+
+/// A source of the same server from which restores have stored messages in the target.
+struct StoredOrigin {
+    source_id: u64,
+    /// When the server first received those messages. A restore keeps that time.
+    received_ms: RangeInclusive<u64>,
 }
 
 impl RestoreProgress {
@@ -35,6 +45,8 @@ impl RestoreProgress {
             owner,
             bookmark,
             source: format!("{} {}", transfer.node, transfer.source),
+            node: transfer.node.clone(),
+            source_id: transfer.source,
         }
     }
 
@@ -58,30 +70,75 @@ impl RestoreProgress {
 
     /// Fails if the bookmark could not record another range.
     pub fn check_room(&self) -> Result<(), ControlError> {
-        if self.bookmark.offsets.len() + 4 <= Bookmark::OFFSETS_MAX {
+        if self.bookmark.offsets.len() + 7 <= Bookmark::OFFSETS_MAX {
             return Ok(());
         }
         let text = "the target has had too many restores; --as restores under another name";
         Err(ControlError::Refused(text.to_owned()))
     }
 
-    /// Records that `range` is handled, and that so many of its messages are stored.
-    pub fn handled(&self, range: Range<u64>, stored: u64) -> BookmarkChange {
+    /// Whether a message of that time may have come from another source already. A queue that was deleted and created
+    /// again has messages from the time of its predecessor only if a restore has stored them, at new positions.
+    pub fn overlaps_other_source(&self) -> impl Fn(u64) -> bool + use<> {
+        let mut others = self.origins();
+        others.retain(|origin| origin.source_id != self.source_id);
+        move |ms| others.iter().any(|it| it.received_ms.contains(&ms))
+    }
+
+    /// Records that `range` is handled. `received_ms` has the time of each of its messages that is stored.
+    pub fn handled(&self, range: Range<u64>, received_ms: &[u64]) -> BookmarkChange {
+        let stored = received_ms.len() as u64;
         let ranges = self.ranges();
         let continues = |known: &Range<u64>| (known.start..=known.end).contains(&range.start);
         let number = ranges.iter().position(continues).unwrap_or(ranges.len());
         let known = ranges.get(number).unwrap_or(&range);
         let [start, end] = self.range_keys(number);
-        self.change(vec![
+        let mut offsets = vec![
             (start, Some(known.start)),
             (end, Some(known.end.max(range.end))),
             (Bookmark::moved_key(), Some(self.moved() + stored)),
             (self.key("finished"), None),
-        ])
+        ];
+        let origins = self.origins();
+        let own = origins.iter().position(|it| it.source_id == self.source_id);
+        let before = own.map(|number| &origins[number].received_ms);
+        let before = before.into_iter().flat_map(|it| [it.start(), it.end()]);
+        let times = before.chain(received_ms).copied();
+        if let (Some(first), Some(last)) = (times.clone().min(), times.max()) {
+            let keys = self.origin_keys(own.unwrap_or(origins.len()));
+            offsets.extend(
+                keys.into_iter()
+                    .zip([self.source_id, first, last].map(Some)),
+            );
+        }
+        self.change(offsets)
     }
 
+    /// While no restore has stored a message, none can be doubled. So the handled positions are forgotten.
     pub fn finished(&self) -> BookmarkChange {
-        self.change(vec![(self.key("finished"), Some(1))])
+        let mut offsets = vec![(self.key("finished"), Some(1))];
+        if self.moved() == 0 {
+            let keys = (0..self.ranges().len()).flat_map(|number| self.range_keys(number));
+            offsets.extend(keys.map(|key| (key, None)));
+        }
+        self.change(offsets)
+    }
+
+    fn origins(&self) -> Vec<StoredOrigin> {
+        let origin = |number| {
+            let [source_id, first, last] = self.origin_keys(number).map(|key| self.value(key));
+            Some(StoredOrigin {
+                source_id: source_id?,
+                received_ms: first?..=last?,
+            })
+        };
+        (0..).map_while(origin).collect()
+    }
+
+    fn origin_keys(&self, number: usize) -> [DeduplicationKey; 3] {
+        ["source", "first", "last"].map(|field| {
+            DeduplicationKey::of_bytes(format!("{} origin {number} {field}", self.node).as_bytes())
+        })
     }
 
     fn change(&self, offsets: Vec<(DeduplicationKey, Option<u64>)>) -> BookmarkChange {
@@ -113,11 +170,6 @@ pub(super) fn of_queue(queue: QueueId) -> String {
 /// `part` is the number of a partition, or another word for messages that end with the address.
 pub(super) fn of_address(address: AddressId, part: impl std::fmt::Display) -> String {
     format!("address {} {part}", address.0)
-}
-
-/// Exists while a topic that a restore has created takes no messages of clients.
-pub(super) fn of_closed_topic(name: &str) -> String {
-    format!("closed {name}")
 }
 
 pub(super) fn set(name: &str, intake: Option<BindingTargetName>) -> TopologyChange {

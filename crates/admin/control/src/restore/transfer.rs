@@ -12,6 +12,7 @@ use broker::id::{AddressId, Durability, NamespaceId, PartitionId, Position, Toke
 use broker::queue_bookmarks::{BookmarkQuery, BookmarkReply, QueueBookmarkChange};
 use broker::streams::StreamTracking;
 use broker::topology::{Queue, QueueType, Topology, TopologyChange, TopologyScope};
+use declarations::rocketmq::topic::restore_mark;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -74,20 +75,34 @@ impl<'r> Transfer<'r> {
         })
     }
 
-    /// Forgets the earlier restores, if they are complete and the target has none of their messages. A retained
-    /// message cannot be doubled.
+    /// Forgets the earlier restores, unless that of this source is interrupted. Fails if the target may still have
+    /// their messages. A retained message cannot be doubled.
     pub fn forget(&self) -> Result<(), ControlError> {
-        let may_forget = match &self.target {
-            LiveTarget::Queue(queue) => {
-                queue.spec.queue_type != QueueType::Stream && self.extent()?.messages == 0
-            }
-            LiveTarget::Retained(_) => true,
-            LiveTarget::Partition(_) | LiveTarget::Delayed => false,
-        };
-        if may_forget && self.progress()?.is_finished() {
-            self.change(progress::delete(&self.parameter))?;
+        let progress = self.progress()?;
+        let has_handled = !progress.ranges().is_empty();
+        if has_handled && !progress.is_finished() {
+            return Ok(());
         }
-        Ok(())
+        let obstacle = match &self.target {
+            LiveTarget::Queue(queue) if queue.spec.queue_type != QueueType::Stream => {
+                (self.extent()?.messages > 0)
+                    .then_some("it is not empty, so --again could double messages")
+            }
+            LiveTarget::Queue(_) | LiveTarget::Partition(_) => {
+                Some("--again fills no stream or topic")
+            }
+            LiveTarget::Retained(_) => None,
+            LiveTarget::Delayed => return Ok(()),
+        };
+        match obstacle {
+            None if self.has_parameter(&self.parameter) => {
+                self.change(progress::delete(&self.parameter))
+            }
+            Some(why) if has_handled => Err(ControlError::Refused(format!(
+                "{why}; --as restores under another name"
+            ))),
+            None | Some(_) => Ok(()),
+        }
     }
 
     /// Returns the handled positions. A new topic continues at the first offset of the backup.
@@ -95,7 +110,7 @@ impl<'r> Transfer<'r> {
         self.change(progress::set(&self.parameter, None))?;
         if let (LiveTarget::Partition(partition), RestoreTarget::Partition { topic, .. }) =
             (&self.target, &self.request.target)
-            && self.has_parameter(&progress::of_closed_topic(topic))
+            && self.has_parameter(&restore_mark(topic))
             && self.request.offsets.start > 0
             && self.extent()?.offsets.end == 0
         {

@@ -19,6 +19,14 @@ pub const READ: u32 = 4;
 pub const WRITE: u32 = 2;
 pub const INHERIT: u32 = 1;
 
+/// The reserved component whose parameters have the progress of restores.
+pub const RESTORE_COMPONENT: &str = "\0restore";
+
+/// The parameter that exists while a topic that a restore has created takes no messages of producers.
+pub fn restore_mark(topic: &str) -> String {
+    format!("closed {topic}")
+}
+
 /// The template for automatically created topics.
 pub const TEMPLATE: &str = "TBW102";
 pub const HALF: &str = "RMQ_SYS_TRANS_HALF_TOPIC";

@@ -49,6 +49,9 @@ impl RocketmqCoordinator {
             return Err(RocketmqError::invalid(request.responder.version, remark).into());
         }
         self.tools.mirrored.check_writable(&header.topic)?;
+        if partitions.permissions & topic::WRITE == 0 {
+            check_restored(names, &header.topic)?;
+        }
         if partitions.ordered {
             self.tools.check_ordered_send(broker_group)?;
         }
@@ -103,6 +106,16 @@ impl RocketmqCoordinator {
                 RocketmqError::new(ResponseCode::SystemError, remark)
             })
     }
+}
+
+/// A producer with an old route ignores the permission, and would take an offset that belongs to the backup.
+fn check_restored(names: TopologyScope<'_>, name: &str) -> Result<(), RocketmqError> {
+    let mark = names.component_parameter(topic::RESTORE_COMPONENT, &topic::restore_mark(name));
+    if mark.is_none() {
+        return Ok(());
+    }
+    let remark = format!("topic[{name}] takes no messages until `troika restore` has completed it");
+    Err(RocketmqError::new(ResponseCode::NoPermission, remark))
 }
 
 /// The prerequisite for a missing topic, which is created from its template. A retry topic is

@@ -11,7 +11,9 @@ use cli::failure::CommandFailure;
 use engine::backup_reader::BackupReader;
 
 use super::link::ServerLink;
+use super::room::DiskRoom;
 use super::source::{IndexedMessage, MessageSource, SourceIndex, next_chunk};
+use crate::backup::error::USE_INTACT_COPY;
 use crate::backup::progress::Progress;
 
 /// What has become of the messages of all sources.
@@ -35,6 +37,7 @@ enum CopyFault {
 
 struct SourceCopy<'c> {
     link: &'c ServerLink<'c>,
+    room: &'c DiskRoom<'c>,
     source: &'c MessageSource,
     total: &'c mut CopiedMessages,
     /// The first position of the run of messages that the batch continues. A run has one priority, and no damage.
@@ -45,8 +48,9 @@ struct SourceCopy<'c> {
 }
 
 /// Returns why the target has not got all that it lacks.
-pub fn copy(
-    link: &ServerLink<'_>,
+pub fn copy<'l>(
+    link: &'l ServerLink<'l>,
+    room: &'l DiskRoom<'l>,
     reader: &BackupReader,
     source: &MessageSource,
     again: bool,
@@ -55,6 +59,7 @@ pub fn copy(
 ) -> Result<Option<String>, CommandFailure> {
     let mut copy = SourceCopy {
         link,
+        room,
         source,
         total,
         from: None,
@@ -113,7 +118,9 @@ impl SourceCopy<'_> {
         }
         self.end_run()?;
         if let Some(why) = damage {
-            return Err(CopyFault::Target(format!("the backup is damaged: {why}")));
+            return Err(CopyFault::Target(format!(
+                "the backup is damaged: {why}; {USE_INTACT_COPY}"
+            )));
         }
         let (transfer, offsets) = (source.transfer.clone(), source.offsets.clone());
         let fit: bool = self.ask(&[RestoreRequest::Finish { transfer, offsets }])?;
@@ -177,6 +184,9 @@ impl SourceCopy<'_> {
         let Some(from) = self.from.filter(|_| !self.batch.is_empty()) else {
             return Ok(());
         };
+        self.room
+            .check(self.batch_bytes as u64)
+            .map_err(CopyFault::Target)?;
         let mut requests = std::mem::take(&mut self.uploads);
         requests.push(RestoreRequest::Store {
             transfer: self.source.transfer.clone(),
@@ -191,7 +201,7 @@ impl SourceCopy<'_> {
         self.total.expired += stored.expired;
         match stored.full {
             Some(why) => Err(CopyFault::Target(format!(
-                "{why}; make room, or raise the limit"
+                "{why}; make room, or raise the limit, and the same command continues the restore"
             ))),
             None => Ok(()),
         }

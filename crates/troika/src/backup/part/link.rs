@@ -1,9 +1,10 @@
 //! The requests of a restore to the running server.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
 
+use api::answer::ServerStatus;
 use api::client::{ControlClient, ControlClientError};
 use api::request::ControlRequest;
 use api::restore::{RestoreAnswer, RestoreRequest};
@@ -28,6 +29,15 @@ impl<'s> ServerLink<'s> {
         let data_dir = server.data_dir()?;
         ControlClient::connect(&data_dir).map_err(|error| server.failure(error))?;
         Ok(ServerLink { server, data_dir })
+    }
+
+    pub fn data_dir(&self) -> &Path {
+        &self.data_dir
+    }
+
+    pub fn status(&self) -> Option<ServerStatus> {
+        let mut client = ControlClient::connect(&self.data_dir).ok()?;
+        serde_json::from_value(client.call(&ControlRequest::Status, &mut |_| {}).ok()?).ok()
     }
 
     /// Like [`ServerLink::try_ask`], where a refusal ends the restore.
@@ -57,8 +67,19 @@ impl<'s> ServerLink<'s> {
                     }
                     sleep(PAUSE);
                 }
+                Err(error) if error.to_string().contains("unknown variant `restore`") => {
+                    let text = "the running server is too old for this restore; upgrade it first";
+                    return Err(text.to_owned().into());
+                }
                 Err(error) if self.is_refusal(&error) => return Ok(Err(error.to_string())),
-                Err(error) => return Err(self.server.failure(error)),
+                Err(error @ ControlClientError::Invalid(_)) => {
+                    return Err(self.server.failure(error));
+                }
+                Err(error) => {
+                    let mut failure = self.server.failure(error);
+                    failure.text += "; the same command continues the restore";
+                    return Err(failure);
+                }
             }
         }
     }

@@ -6,13 +6,18 @@
 
 mod copy;
 mod link;
+mod room;
 mod selection;
 mod source;
 
+use std::collections::BTreeSet;
 use std::env::temp_dir;
 use std::path::Path;
 
-use api::restore::{DEFINITIONS_MAX, DefinitionOutcome, RestoreRequest, RestoredDefinitions};
+use api::restore::{
+    DEFINITIONS_MAX, DefinitionOutcome, RestoreRequest, RestoreTarget, RestoredDefinitions,
+};
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use cli::ServerOptions;
 use cli::consent::{agrees, has_person};
@@ -21,11 +26,14 @@ use engine::backup_reader::BackupReader;
 use indicatif::HumanBytes;
 use terminal::say::{complain, say};
 
+use super::error::BackupError;
 use super::progress::Progress;
 use super::source::OpenSource;
 use copy::CopiedMessages;
 use link::ServerLink;
-use selection::{BackupPart, PartDefinition};
+use room::DiskRoom;
+use selection::{BackupPart, PartDefinition, topic_label};
+use source::MessageSource;
 
 /// The plan names this many objects of each step, unless it is a dry run.
 const LISTED_MAX: usize = 20;
@@ -35,16 +43,16 @@ const LISTED_MAX: usize = 20;
 pub struct PartOptions {
     /// Restore only this queue or stream, into the running server
     #[arg(long, value_name = "NAME", group = "part")]
-    queue: Option<String>,
+    queue: Vec<String>,
     /// Restore only this RocketMQ topic, into the running server
     #[arg(long, value_name = "NAME", group = "part", conflicts_with = "queue")]
-    topic: Option<String>,
+    topic: Vec<String>,
     /// Restore only this virtual host, into the running server. With --queue or --topic: their virtual host
     #[arg(long, value_name = "NAME", group = "part")]
-    vhost: Option<String>,
+    vhost: Vec<String>,
     /// Give the queue, topic or virtual host this name
-    #[arg(long = "as", value_name = "NAME", requires = "part")]
-    new_name: Option<String>,
+    #[arg(long = "as", value_name = "NAME", requires = "part", value_parser = NonEmptyStringValueParser::new())]
+    new_name: Vec<String>,
     /// Fill empty queues again that an earlier restore has filled
     #[arg(long, requires = "part")]
     again: bool,
@@ -58,7 +66,18 @@ pub struct PartOptions {
 
 impl PartOptions {
     pub fn is_chosen(&self) -> bool {
-        self.queue.is_some() || self.topic.is_some() || self.vhost.is_some()
+        !(self.queue.is_empty() && self.topic.is_empty() && self.vhost.is_empty())
+    }
+
+    /// The names are lists, because the parser would otherwise keep only the last of several.
+    fn check_single(&self) -> Result<(), BackupError> {
+        let lists = [&self.queue, &self.topic, &self.vhost, &self.new_name];
+        if lists.iter().all(|names| names.len() <= 1) {
+            return Ok(());
+        }
+        let text =
+            "--queue, --topic, --vhost and --as take one name each; run one command for each name";
+        Err(BackupError::Usage(text))
     }
 }
 
@@ -68,12 +87,18 @@ pub fn restore(
     server: &ServerOptions,
     options: &PartOptions,
 ) -> Result<(), CommandFailure> {
+    options.check_single()?;
     let link = ServerLink::open(server)?;
     // An archive is not unpacked in the data directory, where it could raise the disk alarm.
-    let opened = open(backup)?.open_read_only(&temp_dir(), &Progress::start())?;
-    let reader = BackupReader::open(opened.dir()).map_err(|error| error.to_string())?;
+    let opened = open(backup).and_then(|it| it.open_read_only(&temp_dir(), &Progress::start()));
+    let opened = opened.map_err(BackupError::of_partial_restore)?;
+    let reader = BackupReader::open(opened.dir());
+    let reader = reader.map_err(|error| BackupError::from(error).of_partial_restore())?;
     let part = BackupPart::select(&reader, options)?;
-    say_plan(&link, &part, options)?;
+    let missing_bytes = say_plan(&link, &part, options)?;
+    let room = DiskRoom::new(&link);
+    room.check(missing_bytes)
+        .map_err(|why| format!("nothing was changed: {why}"))?;
     if options.dry_run {
         say!("nothing was changed");
         return Ok(());
@@ -81,23 +106,18 @@ pub fn restore(
     if !options.yes && has_person() && !agrees("Restore?")? {
         return Err("nothing was changed".to_owned().into());
     }
-    let faults = execute(&link, &reader, &part, options).map_err(|failure| CommandFailure {
-        text: format!("{}; the same command continues the restore", failure.text),
-        ..failure
-    })?;
-    match faults {
+    match execute(&link, &room, &reader, &part, options)? {
         0 => Ok(()),
-        _ => Err("the restore is incomplete; the same command continues it"
-            .to_owned()
-            .into()),
+        _ => Err("the restore is incomplete".to_owned().into()),
     }
 }
 
+/// Returns the size of the messages whose queue or topic does not exist. The server lacks at least those.
 fn say_plan(
     link: &ServerLink<'_>,
     part: &BackupPart,
     options: &PartOptions,
-) -> Result<(), CommandFailure> {
+) -> Result<u64, CommandFailure> {
     let (mut created, mut existing, mut notes) = (Vec::new(), 0, part.notes.clone());
     let is_missing = |(_, outcome): (_, DefinitionOutcome)| outcome == DefinitionOutcome::Created;
     if ask(link, part, &part.needed, RestoreRequest::Preview)?
@@ -109,15 +129,24 @@ fn say_plan(
             format!("the server has no virtual host \"{vhost}\"; add it, or restore all of it");
         return Err(text.into());
     }
-    for definitions in [&part.namespace, &part.first, &part.last] {
+    let mut missing = BTreeSet::new();
+    let no_right = "a restore brings back no user and no right";
+    let no_loss = "it would apply to queues that exist, and could drop their messages";
+    for (definitions, why_withheld) in [
+        (&part.namespace, no_right),
+        (&part.policies, no_loss),
+        (&part.first, no_right),
+        (&part.last, no_right),
+    ] {
         for (label, outcome) in ask(link, part, definitions, RestoreRequest::Preview)? {
             match outcome {
-                DefinitionOutcome::Created => created.push(format!("create {label}")),
+                DefinitionOutcome::Created => {
+                    created.push(format!("create {label}"));
+                    missing.insert(label);
+                }
                 DefinitionOutcome::Exists => existing += 1,
                 DefinitionOutcome::Withheld => {
-                    notes.insert(format!(
-                        "{label}: a restore brings back no user and no right"
-                    ));
+                    notes.insert(format!("{label}: {why_withheld}"));
                 }
                 DefinitionOutcome::Refused(why) => return Err(why.into()),
             }
@@ -158,24 +187,45 @@ fn say_plan(
         say!("not restored:");
         notes.iter().for_each(|note| say!("  {note}"));
     }
-    Ok(())
+    let is_missing = |source: &&MessageSource| match &source.transfer.target {
+        RestoreTarget::Queue(_) => missing.contains(&*source.label),
+        RestoreTarget::Partition { topic, .. } => missing.contains(&*topic_label(topic)),
+        RestoreTarget::Retained(_) | RestoreTarget::Delayed(_) => false,
+    };
+    Ok(part
+        .sources
+        .iter()
+        .filter(is_missing)
+        .map(|it| it.bytes)
+        .sum())
 }
 
 /// Returns the number of objects and sources that are not restored, or not completely.
-fn execute(
-    link: &ServerLink<'_>,
+fn execute<'l>(
+    link: &'l ServerLink<'l>,
+    room: &'l DiskRoom<'l>,
     reader: &BackupReader,
     part: &BackupPart,
     options: &PartOptions,
 ) -> Result<usize, CommandFailure> {
-    let mut faults = define(link, part, &part.namespace)? + define(link, part, &part.first)?;
+    let mut faults = define(link, part, &part.namespace)?
+        + define(link, part, &part.policies)?
+        + define(link, part, &part.first)?;
     let (progress, mut total) = (Progress::start(), CopiedMessages::default());
     progress.step(
         "restoring",
         Some(part.sources.iter().map(|it| it.bytes).sum()),
     );
     for source in &part.sources {
-        let fault = copy::copy(link, reader, source, options.again, &progress, &mut total)?;
+        let fault = copy::copy(
+            link,
+            room,
+            reader,
+            source,
+            options.again,
+            &progress,
+            &mut total,
+        )?;
         if let Some(fault) = fault {
             complain(format_args!("{}: {fault}", source.label));
             faults += 1;

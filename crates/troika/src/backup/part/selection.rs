@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use amqp::TableRef;
 use api::restore::{RestoreTarget, RestoreTransfer, RestoredDefinition};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::command_batch::Destination;
@@ -10,7 +11,7 @@ use broker::id::{AddressId, ConsumerGroupId, Durability, PartitionId};
 use broker::retained::RetainedSet;
 use broker::streams::StreamTracking;
 use broker::topology::{
-    Address, Binding, BindingTarget, Queue, QueueType, TopologyFact, TopologyScope,
+    Address, Binding, BindingTarget, Queue, QueueSpec, QueueType, TopologyFact, TopologyScope,
 };
 use declarations::rocketmq::topic::name_error;
 use engine::backup_reader::BackupReader;
@@ -28,6 +29,8 @@ pub struct BackupPart {
     pub namespace: Vec<PartDefinition>,
     /// Its definition, if the server must have it already.
     pub needed: Vec<PartDefinition>,
+    /// They precede the queues, because one that matches an existing queue is withheld.
+    pub policies: Vec<PartDefinition>,
     /// They precede the messages.
     pub first: Vec<PartDefinition>,
     pub sources: Vec<MessageSource>,
@@ -55,19 +58,24 @@ impl BackupPart {
     pub fn select(reader: &BackupReader, options: &PartOptions) -> Result<BackupPart, String> {
         let (topology, vhost) = (
             reader.node().topology(),
-            options.vhost.as_deref().unwrap_or("/"),
+            options.vhost.first().map_or("/", String::as_str),
         );
         let missing = |kind: &str, name: &str| {
-            format!("the backup has no {kind} \"{name}\"; `troika inspect` lists its contents")
+            let advice = "`troika inspect` lists the contents of a directory, or of an archive that `tar` has unpacked";
+            format!("the backup has no {kind} \"{name}\"; {advice}")
         };
         let namespace = topology.namespace(vhost);
         let scope = topology.scope(namespace.ok_or_else(|| missing("virtual host", vhost))?.id);
-        let (kind, name) = match (&options.queue, &options.topic) {
+        let (kind, name) = match (options.queue.first(), options.topic.first()) {
             (Some(name), _) => ("queue", &**name),
             (None, Some(name)) => ("topic", &**name),
             (None, None) => ("virtual host", vhost),
         };
-        let new_name = options.new_name.as_deref().filter(|it| *it != name);
+        let new_name = options
+            .new_name
+            .first()
+            .map(String::as_str)
+            .filter(|it| *it != name);
         let mut selection = PartSelection {
             reader,
             scope,
@@ -80,10 +88,10 @@ impl BackupPart {
             Some(new_name) => format!("{kind} \"{name}\" as \"{new_name}\""),
             None => format!("{kind} \"{name}\""),
         };
-        if options.queue.is_some() {
+        if !options.queue.is_empty() {
             let queue = scope.queue(name).ok_or_else(|| missing(kind, name))?;
             selection.only_queue(queue, new_name);
-        } else if options.topic.is_some() {
+        } else if !options.topic.is_empty() {
             let topic = scope.address(name).filter(|it| is_own_topic(it));
             let topic = topic.ok_or_else(|| missing("RocketMQ topic", name))?;
             if let Some(fault) = new_name.and_then(name_error) {
@@ -170,7 +178,8 @@ impl<'r> PartSelection<'r> {
         }
         for policy in scope.policies() {
             let label = format!("policy \"{}\"", policy.spec.name);
-            self.define(label, &TopologyFact::PolicySet(policy.spec.clone()));
+            let fact = TopologyFact::PolicySet(policy.spec.clone());
+            self.part.policies.push(object(label, &fact));
         }
         for address in scope.addresses() {
             if is_own_topic(address) {
@@ -241,6 +250,9 @@ impl<'r> PartSelection<'r> {
             // A look at the copy must not delete it.
             (spec.name, spec.durability) = (name.into(), Durability::Durable);
             (spec.granted_durable, spec.auto_delete) = (false, false);
+            if spec.queue_type != QueueType::Stream && keep_messages(&mut spec) {
+                self.note("the queue's expiry, message TTL and dead-letter target: a copy keeps its messages");
+            }
         }
         let is_stream = spec.queue_type == QueueType::Stream;
         let (kind, name) = (
@@ -297,7 +309,7 @@ impl<'r> PartSelection<'r> {
             return;
         }
         self.note("delivery counts, the redelivered flag, and the delays of returned messages");
-        if options.message_ttl_ms.is_some() {
+        if options.message_ttl_ms.is_some() && source.transfer.target.name() == &*queue.spec.name {
             self.note("the time that messages have waited: a queue's message TTL begins again");
         }
         if options.deduplication.is_some() {
@@ -321,10 +333,7 @@ impl<'r> PartSelection<'r> {
             spec.name = name.into();
         }
         let name = spec.name.to_string();
-        let (label, fact) = (
-            format!("topic \"{name}\""),
-            TopologyFact::AddressSet { id, spec },
-        );
+        let (label, fact) = (topic_label(&name), TopologyFact::AddressSet { id, spec });
         self.addresses.insert(id);
         self.define(label.clone(), &fact);
         self.part.openings.push(PartDefinition {
@@ -537,6 +546,35 @@ impl<'r> PartSelection<'r> {
     fn note(&mut self, note: impl Into<String>) {
         self.part.notes.insert(note.into());
     }
+}
+
+pub fn topic_label(name: &str) -> String {
+    format!("topic \"{name}\"")
+}
+
+/// Removes the options by which a copy would vanish, or send its messages to live queues. Returns whether it had one.
+fn keep_messages(spec: &mut QueueSpec) -> bool {
+    let before = spec.options.clone();
+    let options = &mut spec.options;
+    (options.message_ttl_ms, options.idle_ms) = (None, None);
+    (options.dead_letter, options.dead_letter_strategy) = (None, None);
+    if *options == before {
+        return false;
+    }
+    if let Ok(arguments) = TableRef::parse(&spec.arguments) {
+        let mut arguments = arguments.to_table();
+        for name in [
+            "x-message-ttl",
+            "x-expires",
+            "x-dead-letter-exchange",
+            "x-dead-letter-routing-key",
+            "x-dead-letter-strategy",
+        ] {
+            arguments.remove(name);
+        }
+        spec.arguments = arguments.to_bytes().into();
+    }
+    true
 }
 
 /// A topic of clients, not one of the broker.
