@@ -291,8 +291,12 @@ fn a_copy_neither_expires_nor_dead_letters() {
 
 #[test]
 fn a_restore_raises_no_disk_alarm() {
-    let (dir, _server, _) = started();
+    // The other tests change the free space of the usual folder all the time.
+    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let dir = dir.unwrap();
     let dir = dir.path();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
     done(dir, "queue declare orders");
     send(dir, "orders", "1 2");
     done(dir, "backup copy");

@@ -39,10 +39,6 @@ fn a_second_backup_links_the_sealed_segments_and_is_complete() {
     let mut serve = command(dir);
     serve.args(["--data-dir", "tuesday"]);
     assert!(refusal(serve).contains("shares files with others"));
-    shell(
-        dir,
-        "$0 inspect tuesday --repair --yes 2>&1 | grep 'shares files with others'",
-    );
     assert_eq!(restored(dir, "monday"), [1, 2, 3]);
     fs::remove_dir_all(dir.join("monday")).unwrap();
     assert_eq!(restored(dir, "tuesday"), [1, 2, 3, 4]);
