@@ -18,7 +18,6 @@
 
 use std::collections::VecDeque;
 
-use super::BATCH_BYTES_MAX;
 use super::frame::{CarriedId, DamagedTrunkFrame, LinkFrame, TrunkFrame};
 
 /// In place of the connection, in the first keep-alive of a worker.
@@ -26,9 +25,11 @@ pub(crate) const ASKS_FOR_NAME: CarriedId = 1;
 /// A batch takes a receipt for so many bytes along.
 const RECEIPT_BYTES: u64 = 4 << 10;
 /// A receipt for so many is worth a write of its own.
-const URGENT_RECEIPT_BYTES: u64 = 256 << 10;
+const URGENT_RECEIPT_BYTES: u64 = 64 << 10;
 /// Older bytes are forgotten. If the other end lacks them, the trunk ends with its link.
 const KEPT_BYTES_MAX: usize = 16 << 20;
+/// Writes share a piece up to this size.
+const PIECE_BYTES: usize = 4 << 10;
 
 /// The leader uses each one once.
 pub(crate) type TrunkName = u64;
@@ -38,8 +39,9 @@ pub(super) struct TrunkProgress {
     /// The first frame of the other end tells.
     is_resumable: bool,
     written: u64,
-    /// The last bytes that were written. They have no receipt yet.
-    kept: VecDeque<u8>,
+    /// The last bytes that were written. In pieces, so that a receipt frees their memory.
+    kept: VecDeque<Vec<u8>>,
+    kept_bytes: usize,
     received: u64,
     receipted: u64,
 }
@@ -56,7 +58,7 @@ impl TrunkProgress {
                 (ASKS_FOR_NAME, TrunkFrame::KeepAlive) | (_, TrunkFrame::Link(LinkFrame::Name))
             );
             if !self.is_resumable {
-                self.kept = VecDeque::new();
+                self.keep_last(0);
             }
         }
         self.received += bytes as u64;
@@ -64,8 +66,12 @@ impl TrunkProgress {
 
     pub fn add_written(&mut self, bytes: &[u8]) {
         self.written += bytes.len() as u64;
-        if self.is_resumable || self.received == 0 {
-            self.kept.extend(bytes);
+        if !bytes.is_empty() && (self.is_resumable || self.received == 0) {
+            match self.kept.back_mut() {
+                Some(last) if last.len() + bytes.len() <= PIECE_BYTES => last.extend(bytes),
+                _ => self.kept.push_back(bytes.to_vec()),
+            }
+            self.kept_bytes += bytes.len();
             self.keep_last(KEPT_BYTES_MAX);
         }
     }
@@ -89,23 +95,25 @@ impl TrunkProgress {
             .ok_or(DamagedTrunkFrame("it confirms more than was sent"))?;
         let lacking = usize::try_from(lacking).unwrap_or(usize::MAX);
         self.keep_last(lacking);
-        if self.kept.len() < BATCH_BYTES_MAX / 4 {
-            self.kept.shrink_to(BATCH_BYTES_MAX);
-        }
         Ok(lacking)
     }
 
     /// Adds what the other end lacks.
     pub fn repeat(&mut self, received: u64, out: &mut Vec<u8>) -> Result<(), DamagedTrunkFrame> {
-        if self.take_receipt(received)? > self.kept.len() {
-            return Err(DamagedTrunkFrame("it asks for bytes that are forgotten"));
+        let lacking = self.take_receipt(received)?;
+        let mut known = (self.kept_bytes.checked_sub(lacking))
+            .ok_or(DamagedTrunkFrame("it asks for bytes that are forgotten"))?;
+        for piece in &self.kept {
+            out.extend(&piece[std::mem::take(&mut known)..]);
         }
-        out.extend(&self.kept);
         Ok(())
     }
 
+    /// Frees the pieces before so many last bytes.
     fn keep_last(&mut self, bytes: usize) {
-        self.kept.drain(..self.kept.len().saturating_sub(bytes));
+        while let Some(piece) = (self.kept).pop_front_if(|it| self.kept_bytes - it.len() >= bytes) {
+            self.kept_bytes -= piece.len();
+        }
     }
 }
 
@@ -131,11 +139,14 @@ mod tests {
         let mut progress = after(7, TrunkFrame::Link(LinkFrame::Name));
         assert_eq!(repeated(&mut progress, 2).unwrap(), b"foreafter");
         assert_eq!(progress.take_receipt(8), Ok(3));
-        assert_eq!(repeated(&mut progress, 7), None);
+        assert_eq!(repeated(&mut progress, 8).unwrap(), b"ter");
         assert_eq!(repeated(&mut progress, 12), None);
         assert_eq!(repeated(&mut progress, 11).unwrap(), b"");
-        progress.add_written(&vec![0; KEPT_BYTES_MAX + 1]);
+        assert!(progress.kept.is_empty());
+        progress.add_written(b"x");
+        progress.add_written(&vec![0; KEPT_BYTES_MAX]);
         assert_eq!(repeated(&mut progress, 11), None);
+        assert_eq!(repeated(&mut progress, 12).unwrap().len(), KEPT_BYTES_MAX);
     }
 
     #[test]
