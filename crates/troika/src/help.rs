@@ -20,7 +20,7 @@ const GROUPS: [(&str, &str); 8] = [
         "list queue exchange binding topic group stream mqtt connection policy parameter table",
     ),
     ("Access", "user permission vhost certificates hash-password"),
-    ("Data", "backup restore hold definitions inspect"),
+    ("Data", "backup restore hold definitions inspect damage"),
     ("Switching", "import migrate bridge"),
     (
         "Other brokers'",
