@@ -28,10 +28,10 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// Edits the directory and returns the result of opening it.
-pub fn edit_and_open(data: &[u8]) -> Result<(), StoreError> {
+/// Edits the directory and opens it. Returns the notes of that start.
+pub fn edit_and_open(data: &[u8]) -> Result<Vec<String>, StoreError> {
     let Some((options, mut edits)) = data.split_first() else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let disk = lived().crash(CrashLoss::Nothing);
     let names: Vec<_> = disk
@@ -132,10 +132,13 @@ fn append(store: &mut Store, n: u64) {
 }
 
 /// Uses a directory like a server: opens it, replays, reads, writes, and opens it again.
-fn open(disk: &SimDisk) -> Result<(), StoreError> {
+fn open(disk: &SimDisk) -> Result<Vec<String>, StoreError> {
     let (mut store, recovered) = Store::open_manual(Arc::new(disk.clone()), settings())?;
     let RecoveredStore {
-        checkpoint, replay, ..
+        checkpoint,
+        replay,
+        notes,
+        ..
     } = recovered;
     for frame in replay {
         let frame = frame?;
@@ -155,7 +158,7 @@ fn open(disk: &SimDisk) -> Result<(), StoreError> {
     store.step();
     fault(&mut store)?;
     if last.next() > LogIndex::MAX {
-        return Ok(());
+        return Ok(notes);
     }
     let mut builder = LogEntryBuilder::new();
     builder.push_facts(b"more").expect("room");
@@ -173,7 +176,7 @@ fn open(disk: &SimDisk) -> Result<(), StoreError> {
         .transpose()?
         .map(|frame| frame.index());
     assert_eq!(ends, Some(last.next()), "what was synced is there");
-    Ok(())
+    Ok(notes)
 }
 
 fn fault(store: &mut Store) -> Result<(), StoreError> {

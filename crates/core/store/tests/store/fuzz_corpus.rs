@@ -38,7 +38,8 @@ fn store_recovery_corpus() {
 fn checksums_are_repaired() {
     let opens = |options, file, place: u32| {
         let [a, b, c, _] = place.to_le_bytes();
-        store_recovery::edit_and_open(&[options, file, a, b, c, 1, 0x55]).is_ok()
+        let opened = store_recovery::edit_and_open(&[options, file, a, b, c, 1, 0x55]);
+        opened.is_ok_and(|notes| !notes.iter().any(|it| it.contains("is damaged")))
     };
     let edits = || (0..8).flat_map(|file| (4200..4800).step_by(25).map(move |at| (file, at)));
     let believed = |options| {

@@ -526,7 +526,7 @@ fn damaged_pages_are_rebuilt_without_a_loss() {
     original.send(0..LONG, &[Destination::Queue(queue)]);
     original.checkpoint();
     // The log loses the first entries of the first page.
-    let is_settled = |number: &u64| *number < 200 || number % 7 == 0;
+    let is_settled = |number: &u64| *number < 200 || number.is_multiple_of(7);
     original.accept(queue, (0..LONG).filter(is_settled));
     original.advance_time(10);
     let original = original.restarted();
