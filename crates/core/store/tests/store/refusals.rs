@@ -89,7 +89,7 @@ fn check_refusals(pins: bool, after_start: Range<u64>, percent: u64) {
         "{case}: {names:?}"
     );
     let late = (disk.crash(CrashLoss::Everything), done.clone());
-    let (crashed, acknowledged) = if after_start.start % 2 == 0 {
+    let (crashed, acknowledged) = if after_start.start.is_multiple_of(2) {
         late
     } else {
         early
