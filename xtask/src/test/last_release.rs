@@ -17,10 +17,16 @@ use conformance::{paths, process, releases};
 use crate::{cargo, target};
 
 /// The scenarios that must fail, each with the reason why the result that it expects was wrong.
-const CORRECTED: &[(&str, &str)] = &[(
-    "guide docs/reference/broker-conf.md",
-    "it expects that `troika import` ends without a verdict; the other lines and the exit code are the same",
-)];
+const CORRECTED: &[(&str, &str)] = &[
+    (
+        "guide docs/reference/broker-conf.md",
+        "it expects that `troika import` ends without a verdict; the other lines and the exit code are the same",
+    ),
+    (
+        "cluster upgrade of a held machine version",
+        "it expects that the newest machine version is 5; today's scenario of that name takes the same steps",
+    ),
+];
 
 /// Only the scenarios with this text in their names run.
 const FILTER_VARIABLE: &str = "TROIKA_RELEASE_FILTER";
