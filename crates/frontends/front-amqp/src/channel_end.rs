@@ -123,6 +123,7 @@ impl AmqpConnection {
         let (unanswered, continuation) = match ending.error {
             Some(_) if detached == 0 => return,
             Some(_) => (detached, AmqpContinuation::DetachChannel),
+            None if !self.is_used => return self.send(number, &Method::ChannelCloseOk, scope),
             None => {
                 self.command(SessionCommand::Barrier { token: first }, scope);
                 (detached + 1, AmqpContinuation::CloseChannel)

@@ -137,6 +137,10 @@ impl AmqpConnection {
             .cx
             .connections
             .set_end_reason(self.session, CLOSED_BY_CLIENT);
+        if !self.is_used {
+            self.end(None, scope);
+            return self.finish_close(scope);
+        }
         let method = MethodRef { channel: 0, ids };
         let token = self.pending.new_token(method.channel);
         self.pending.insert(PendingMethod {

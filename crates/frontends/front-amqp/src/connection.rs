@@ -100,6 +100,8 @@ pub(crate) struct AmqpConnection {
     phase: AmqpConnectionPhase,
     /// Blocked by an alarm after an attempt to publish.
     is_blocked: bool,
+    /// The client has done more than open and close channels. Otherwise no close waits for the log.
+    pub is_used: bool,
     /// `SessionCommand::End` was sent.
     is_ended: bool,
     notices: Vec<CodecNotice>,
@@ -129,6 +131,7 @@ impl AmqpConnection {
             ending_channels: Vec::new(),
             phase: AmqpConnectionPhase::Greeting,
             is_blocked: false,
+            is_used: peer.protocol == Protocol::Stomp,
             is_ended: false,
             notices: Vec::new(),
             answers: (peer.protocol == Protocol::Stomp).then(Vec::new),
@@ -189,6 +192,7 @@ impl AmqpConnection {
             AmqpEvent::Heartbeat => {}
             AmqpEvent::Method { channel, method } => self.method(channel, &method, scope),
             AmqpEvent::Content(content) => {
+                self.is_used = true;
                 let ids = content.method.ids();
                 if let Err(error) = self.publish(&content, scope) {
                     self.fail(content.channel.0, ids, error, scope);
@@ -248,6 +252,7 @@ impl AmqpConnection {
             channel: number,
             ids: method.ids(),
         };
+        self.is_used |= !matches!(method, Method::ChannelClose { .. });
         match method {
             Method::ChannelClose { .. } => {
                 self.end_channel(at, None, scope);
