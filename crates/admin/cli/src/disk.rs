@@ -43,7 +43,17 @@ pub fn disk(options: &DiskOptions) -> Result<(), CommandFailure> {
 /// For `troika status`.
 pub(super) fn disk_line(disk: &DiskStatus) -> String {
     let parts = (disk.parts()).map(|(name, bytes)| format!("{} {name}", size(bytes)));
-    format!("disk: {}", parts.join(", "))
+    let limit = limited(disk).map(|who| format!("; its speed {who}"));
+    format!("disk: {}{}", parts.join(", "), limit.unwrap_or_default())
+}
+
+fn limited(disk: &DiskStatus) -> Option<&'static str> {
+    match (disk.limits_publishers, disk.limits_consumers) {
+        (true, true) => Some("limits publishers and consumers"),
+        (true, false) => Some("limits publishers"),
+        (false, true) => Some("limits consumers"),
+        (false, false) => None,
+    }
 }
 
 fn node_cells(node: &NodeDisk) -> Vec<String> {
@@ -54,7 +64,7 @@ fn node_cells(node: &NodeDisk) -> Vec<String> {
         DiskState::Alarm => "alarm",
         DiskState::NearlyFull => "nearly full",
         DiskState::Ok if disk.slows_publishers => "slows publishers",
-        DiskState::Ok => "ok",
+        DiskState::Ok => limited(&disk).unwrap_or("ok"),
     });
     cells.push(state.to_owned());
     cells

@@ -94,6 +94,16 @@ pub trait Platform: Sync {
     /// Begins to write a range that was just changed to the disk, and does not wait for it. Only a sync makes it
     /// durable, and reports a failure.
     fn start_writeback(&self, _file: &File, _offset: u64, _len: u64) {}
+    /// The same, and waits until the disk has the range. A failure may be reported only here.
+    fn write_back(&self, _file: &File, _offset: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+    /// Begins to read a range into the cache, and does not wait for it.
+    fn announce_read(&self, _file: &File, _offset: u64, _len: u64) {}
+    /// Whether the cache has this byte, or [`Platform::announce_read`] does nothing.
+    fn is_cached(&self, _file: &File, _offset: u64) -> bool {
+        true
+    }
     /// Frees the memory in which the system caches a file.
     fn drop_cached(&self, _path: &Path) {}
     /// Opens a file for reads that bypass the cache. Their offsets, lengths and buffers must be aligned to 4096.

@@ -156,7 +156,8 @@ impl RecoveredCheckpoint {
 pub enum AppendDurability {
     /// A client is answered once the entry is durable.
     Awaited,
-    /// No client waits: the entry is durable with the next group commit, within 10 ms.
+    /// No client waits: the entry is durable with the next group commit. Without one, it is written within 10 ms,
+    /// and synced within 500 ms, or in a member at once.
     Lazy,
 }
 

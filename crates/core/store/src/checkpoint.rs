@@ -33,6 +33,7 @@ use std::io::{self, IoSlice};
 
 use crate::api::RecoveredCheckpoint;
 use crate::disk::{Disk, DiskFile};
+use crate::disk_account::DiskAccount;
 use crate::error::{REMEDY_ROOT, StoreError, is_full};
 use crate::format::{NumberReader, VERSION, crc, u32_at};
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
@@ -297,7 +298,8 @@ impl CheckpointFile {
     /// On return, the file and its name are durable.
     pub fn write(&self, disk: &dyn Disk, node: NodeId) -> Result<(), StoreError> {
         let state = |out: &mut dyn FnMut(&[u8])| out(&self.state);
-        self.write_with(disk, node, &state).map(drop)
+        self.write_with(disk, node, &state, &DiskAccount::default())
+            .map(drop)
     }
 
     /// Like [`CheckpointFile::write`], with a state that is not in memory. Returns its size.
@@ -306,9 +308,12 @@ impl CheckpointFile {
         disk: &dyn Disk,
         node: NodeId,
         state: StateParts<'_>,
+        account: &DiskAccount,
     ) -> Result<usize, StoreError> {
         let name = CheckpointFile::file(self.sequence);
-        replace_file(disk, &name, |file| self.write_pieces(file, node, state))
+        replace_file(disk, &name, |file| {
+            self.write_pieces(file, node, state, account)
+        })
     }
 
     /// Reads and verifies a checkpoint. An unknown version is an error at once; damage is returned

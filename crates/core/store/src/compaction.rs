@@ -38,6 +38,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile, write_at};
+use crate::disk_account::DiskAccount;
 use crate::error::{REMEDY_LOG, StoreError};
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, encode_segment_header,
@@ -48,9 +49,10 @@ use crate::log_writer::write_seal;
 use crate::recovery::DRAFT_NAME;
 use crate::segment::{LogSegment, SegmentTable};
 use crate::segment_reader::{EntryHeads, RecordExtent, SegmentReader, SharedSegmentFile};
+use crate::write_slices::WriteSlices;
 
-/// Sync after this many bytes: a larger sync would delay those of the log.
-const SYNC_BYTES: u64 = 4 << 20;
+/// So many records are fetched at once.
+const PREFETCHED_RECORDS: usize = 128;
 /// Offsets in a segment have 32 bits; this limit leaves space for the largest entry.
 pub(crate) const COMPACTED_BYTES_MAX: u64 = 2 << 30;
 /// The result of a slice.
@@ -72,6 +74,9 @@ pub(crate) struct SegmentCompaction {
     /// Ascending.
     live: Vec<RecordId>,
     next: usize,
+    /// The live records before this one were fetched.
+    prefetched: usize,
+    account: Arc<DiskAccount>,
     source: Option<SegmentReader>,
     draft: Option<SegmentDraft>,
     time: LogTime,
@@ -83,7 +88,8 @@ struct SegmentDraft {
     buffer: Vec<u8>,
     /// Bytes in the file; the buffer follows them.
     written: u64,
-    unsynced: u64,
+    slices: WriteSlices,
+    account: Arc<DiskAccount>,
     /// The buffer is written when it has this many bytes.
     buffer_bytes: usize,
 }
@@ -96,6 +102,7 @@ impl SegmentCompaction {
         run: &[SegmentKey],
         generation: u32,
         mut live: Vec<RecordId>,
+        account: Arc<DiskAccount>,
     ) -> Option<SegmentCompaction> {
         let range = table.run(run)?;
         let run: Vec<_> = table.segments.range(range).cloned().collect();
@@ -112,6 +119,8 @@ impl SegmentCompaction {
             run,
             live,
             next: 0,
+            prefetched: 0,
+            account,
             source: None,
             draft: None,
             time: LogTime(0),
@@ -133,7 +142,7 @@ impl SegmentCompaction {
 
     /// The next slice begins a new draft.
     pub fn restart(&mut self) {
-        (self.next, self.draft) = (0, None);
+        (self.next, self.prefetched, self.draft) = (0, 0, None);
     }
 
     /// Does a slice of the work.
@@ -149,7 +158,13 @@ impl SegmentCompaction {
         if self.draft.is_none() {
             let header = encode_segment_header(self.node, self.key, self.run[0].base);
             let segment = LogSegment::new(self.key, self.run[0].base);
-            self.draft = Some(SegmentDraft::begin(disk, segment, header, bytes)?);
+            self.draft = Some(SegmentDraft::begin(
+                disk,
+                segment,
+                header,
+                bytes,
+                self.account.clone(),
+            )?);
         }
         while spent < bytes as u64 {
             let Some(first) = self.live.get(self.next).copied() else {
@@ -190,6 +205,13 @@ impl SegmentCompaction {
                 other.insert(SegmentReader::new(self.node, &bounds, file))
             }
         };
+        if self.prefetched <= group.start {
+            let next =
+                &self.live[group.start..self.live.len().min(group.start + PREFETCHED_RECORDS)];
+            let segment = self.run.iter().find(|it| it.key == bounds.segment);
+            let locate = |id: RecordId| segment?.locate(id.shard(), id.index());
+            self.prefetched = group.start + source.prefetch(next, locate, &self.account);
+        }
         let read_before = source.read_bytes();
         let entry = source.entry(&bounds)?;
         let entry = entry.ok_or_else(|| missing(bounds.segment))?;
@@ -284,6 +306,7 @@ impl SegmentDraft {
         segment: LogSegment,
         header: Vec<u8>,
         buffer_bytes: usize,
+        account: Arc<DiskAccount>,
     ) -> Result<SegmentDraft, StoreError> {
         discard(disk)?;
         let name = format!("log/{DRAFT_NAME}");
@@ -295,7 +318,8 @@ impl SegmentDraft {
             segment,
             buffer: header,
             written: 0,
-            unsynced: 0,
+            slices: WriteSlices::default(),
+            account,
             buffer_bytes,
         })
     }
@@ -312,18 +336,11 @@ impl SegmentDraft {
         write_at(&*self.file, &self.buffer, self.written)
             .map_err(StoreError::io(DRAFT_NAME, "write"))?;
         self.written += self.buffer.len() as u64;
-        self.unsynced += self.buffer.len() as u64;
         self.buffer.clear();
-        if self.unsynced >= SYNC_BYTES {
-            self.sync()?;
-        }
-        Ok(())
-    }
-
-    fn sync(&mut self) -> Result<(), StoreError> {
-        self.unsynced = 0;
-        let synced = self.file.sync_data();
-        synced.map_err(StoreError::io(DRAFT_NAME, "sync"))
+        let sent = self
+            .slices
+            .advance(&*self.file, self.written, &self.account);
+        sent.map_err(StoreError::io(DRAFT_NAME, "write"))
     }
 
     fn pad(&mut self, length: u64, header: &LogEntryHeader) -> Result<(), StoreError> {
@@ -340,7 +357,8 @@ impl SegmentDraft {
         );
         let synced = self.segment.base;
         write_seal(&*self.file, node, &mut self.segment, synced, time)?;
-        self.sync()?;
+        let synced = self.file.sync_data();
+        synced.map_err(StoreError::io(DRAFT_NAME, "sync"))?;
         Ok(self.segment)
     }
 }

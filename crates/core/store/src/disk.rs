@@ -9,9 +9,9 @@ use std::os::unix::fs::{
     DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, lchown,
 };
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use platform::ReadAhead;
 
@@ -53,6 +53,11 @@ pub trait Disk: Send + Sync {
     fn boot_id(&self) -> Option<u128> {
         None
     }
+    /// The clock by which the speed of this disk is measured.
+    fn now(&self) -> Duration {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        START.elapsed()
+    }
     /// Fails if another process has taken over the data directory. Only a locked disk can check
     /// that.
     fn verify(&self) -> io::Result<()> {
@@ -80,6 +85,10 @@ pub trait DiskFile: Send + Sync {
     fn write_vectored_at(&self, bufs: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
     /// Advises the system to begin writing a range to the disk, because a sync will follow. It makes nothing durable.
     fn start_writeback(&self, _offset: u64, _len: u64) {}
+    /// The same, and waits until the disk has it. A later sync may not repeat an error of this call.
+    fn write_back(&self, _offset: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
     /// Makes the contents durable, and the length if it is needed to read them.
     fn sync_data(&self) -> io::Result<()>;
     /// Reserves zeroed space, so that writes below `len` cannot fail for lack of it. Some systems only
@@ -90,6 +99,12 @@ pub trait DiskFile: Send + Sync {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Advises the system about the reads of this handle. A new handle reads ahead.
     fn set_read_ahead(&self, _read_ahead: ReadAhead) {}
+    /// Advises the system to begin reading a range into its cache.
+    fn announce_read(&self, _offset: u64, _len: u64) {}
+    /// Whether that cache has this byte, or [`DiskFile::announce_read`] is of no use.
+    fn is_cached(&self, _offset: u64) -> bool {
+        true
+    }
 }
 
 /// The data directory holds messages and signing secrets in clear text: only the owner may read
@@ -394,6 +409,18 @@ impl DiskFile for OsFile {
 
     fn set_read_ahead(&self, read_ahead: ReadAhead) {
         platform::current().set_read_ahead(&self.0, read_ahead);
+    }
+
+    fn write_back(&self, offset: u64, len: u64) -> io::Result<()> {
+        platform::current().write_back(&self.0, offset, len)
+    }
+
+    fn announce_read(&self, offset: u64, len: u64) {
+        platform::current().announce_read(&self.0, offset, len);
+    }
+
+    fn is_cached(&self, offset: u64) -> bool {
+        platform::current().is_cached(&self.0, offset)
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) const REMEDY_PAGES: &str = "rebuild the pages with `troika inspect DI
 pub(crate) const REMEDY_ROOT: &str = "run `troika inspect DIR --repair`, or restore the data directory \
      from a copy; the messages themselves are in the log segments, which this damage does not touch";
 /// What to do about any damage in a member of a cluster. With older files it would break its promises.
-const REMEDY_MEMBER: &str = "this member of a cluster replaces its data with a copy of another member's, \
+pub(crate) const REMEDY_MEMBER: &str = "this member of a cluster replaces its data with a copy of another member's, \
      as soon as it runs and the others can serve without it; leave its files as they are";
 
 impl StoreError {

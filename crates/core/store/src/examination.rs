@@ -4,18 +4,20 @@
 //!
 //! Caveat: an examination of a segment holds one thread of the pool until it has read all of it.
 
+use std::io;
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex};
 
 use crate::disk::Disk;
-use crate::error::{LoadError, REMEDY_LOG, StoreError};
+use crate::error::{LoadError, REMEDY_LOG, StoreError, is_full};
 use crate::format::{LogEntryHeader, LogEntryKind};
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, RecordId, RecordSlot, SegmentKey};
 use crate::log_entry::{LOG_ENTRY_MESSAGES_MAX, RecordHeads};
 use crate::record_reader::RecordReader;
 use crate::segment::{EntryBounds, SegmentTable};
 use crate::segment_reader::{SegmentReader, SharedSegmentFile};
+use crate::spare_segments::SpareSegments;
 
 /// One call of [`LogExaminer::outlines`] returns about this much.
 const OUTLINE_BYTES_MAX: usize = 256 << 10;
@@ -73,6 +75,8 @@ pub struct LogExaminer {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) node: NodeId,
     pub(crate) table: Arc<Mutex<SegmentTable>>,
+    /// `None` without an open store.
+    pub(crate) spares: Option<Arc<SpareSegments>>,
 }
 
 /// What a walk over a segment finds.
@@ -83,6 +87,17 @@ enum Finding<'a> {
 }
 
 impl LogExaminer {
+    /// Repeats a small write that a full disk refuses, in the space of a spare segment. One spare is left to the log.
+    pub fn with_reserve<T>(&self, mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        let release = |spares: &SpareSegments| matches!(spares.release_beyond(1), Ok(true));
+        loop {
+            match write() {
+                Err(error) if is_full(&error) && self.spares.as_deref().is_some_and(release) => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
     pub(crate) fn task<T: Send + 'static>(
         self,
         work: impl FnOnce(&LogExaminer) -> T + Send + 'static,

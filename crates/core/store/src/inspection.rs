@@ -332,6 +332,7 @@ impl Inspection {
             disk: self.disk.clone(),
             node: self.node.unwrap_or(NodeId(0)),
             table: Arc::new(Mutex::new(table.unwrap_or_default())),
+            spares: None,
         };
         examiner.holes(shard, key)
     }

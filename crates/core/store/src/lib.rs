@@ -12,6 +12,7 @@
 //!   pages, writes checkpoints, and [compacts](Store::compact) old segments. The owner blocks on
 //!   the disk in one case: while syncs are faster than a switch between two threads, it writes
 //!   small groups itself ([`Store::commit`]), until the first slow sync.
+//! - All users of the disk share it by one estimate of its speed: see `disk_account`.
 //! - Append first, then apply: [`Store::ready`] returns the last entry that may be applied.
 //! - [`Disk`] is the interface to the file system: [`FileDisk`] uses the operating system,
 //!   [`SimDisk`] simulates crashes, torn writes, full disks and failures deterministically.
@@ -29,14 +30,15 @@
 //!
 //! - The entries of a shard are consecutive: index + 1, term and time never smaller.
 //! - Entries reported by [`Completion::Synced`] exist after any crash, in order; otherwise opening
-//!   is refused with an error that names file, offset and remedy. A single node also opens if only
+//!   is refused with an error that names file, offset and remedy. It also opens if only
 //!   records or checkpointed entries are damaged: then a read of those fails. Any other entry exists
 //!   completely or not at all, and nothing exists after a missing one.
 //! - An invalid entry counts as torn only if nothing shows that it was synced; otherwise it is
 //!   damaged. The synced position is in every later entry, in the start of a later segment, in both
 //!   kept checkpoints, and in the mark that is written after 10 ms without traffic.
 //! - Damage can take all of these with it. So the position is also in a file of its own. A start that
-//!   finds a shorter log goes on, and reports a [`CutEnd`].
+//!   finds a shorter log goes on, and reports a [`CutEnd`], unless a single node has lost a
+//!   [vital](Store::mark_next_as_vital) entry.
 //! - Leftover bytes in reused space are never read as entries: an entry is valid only at its own
 //!   log position, in its own segment, of its own node. A file is reused only if no message in it
 //!   resembles an entry.
@@ -97,6 +99,7 @@ mod ids;
 
 mod direct_file;
 mod disk;
+mod disk_account;
 mod sim_disk;
 mod tail_damage;
 
@@ -132,6 +135,7 @@ pub mod member;
 mod page_file;
 mod page_writer;
 mod pool;
+mod prefetch;
 mod record_reader;
 mod recovery;
 mod refusals;
@@ -155,6 +159,7 @@ mod takeover;
 mod tasks;
 mod truncation;
 mod walk;
+mod write_slices;
 mod wrong_bit;
 mod zeros_ahead;
 
@@ -165,6 +170,7 @@ pub use api::{
 pub use backup::{BackupFile, is_backup_file, seal_backup, unused_files};
 pub use backup_reader::BackupFileReader;
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadAhead, ReadOnlyDisk};
+pub use disk_account::{DiskFigures, REQUEST_BYTES, SYNC_BUCKETS_US};
 pub use error::{AppendError, LoadError, StoreError};
 pub use examination::{EntryOutline, EntryOutlines, Examination, LogExaminer, LogHole};
 pub use floor::WHOLE_BYTES_DEFAULT;
@@ -199,7 +205,7 @@ pub use salvage::{
     SalvagedEntry,
 };
 pub use scrub::ScrubPace;
-pub use sim_disk::{CrashLoss, Rng, SimDisk};
+pub use sim_disk::{CrashLoss, DiskSpeed, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
 pub use start_room::{check_room_for_start, make_room_for_start};
 pub use store::{CheckedStore, CompactionCandidate, SegmentHold, SegmentSpace, Store, StoreSpace};

@@ -110,6 +110,10 @@ impl Disk for LockedDisk {
         self.disk.free_bytes()
     }
 
+    fn now(&self) -> std::time::Duration {
+        self.disk.now()
+    }
+
     fn boot_id(&self) -> Option<u128> {
         self.disk.boot_id()
     }
@@ -188,5 +192,17 @@ impl DiskFile for LockedFile {
 
     fn set_read_ahead(&self, read_ahead: ReadAhead) {
         self.file.set_read_ahead(read_ahead);
+    }
+
+    fn announce_read(&self, offset: u64, len: u64) {
+        self.file.announce_read(offset, len);
+    }
+
+    fn is_cached(&self, offset: u64) -> bool {
+        self.file.is_cached(offset)
+    }
+
+    fn write_back(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.file.write_back(offset, len)
     }
 }

@@ -1,8 +1,8 @@
 //! The queue of the log: jobs that wait for the next group commit.
 //!
 //! - Awaited entries are taken at once: while one group is synced, the next one gathers.
-//! - Lazy entries wait for the next group, or at most [`LAZY_WAIT`], so that acknowledgements alone
-//!   cause no sync and no thread switch.
+//! - Lazy entries wait for the next group. Without one, they are written after [`LAZY_WAIT`], and synced after
+//!   [`LAZY_SYNC_WAIT`]. So acknowledgements alone cause hardly any sync.
 //! - Under dense or steady traffic, [`SyncPacer`] keeps a distance between syncs: a sync per few messages
 //!   costs CPU time and gains nothing.
 //! - Clients that wait for each confirm are [gathered](crate::gathering) in one group.
@@ -13,15 +13,19 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::gathering::Gathering;
-use crate::ids::PageFileSlot;
+use crate::ids::{LogIndex, PageFileSlot};
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
 use crate::refusals::RETRY_PAUSE;
 use crate::sync_pacer::SyncPacer;
 use crate::truncation::LogTruncation;
 
-/// A lazy entry is durable after this time at the latest.
-pub(crate) const LAZY_WAIT: Duration = Duration::from_millis(10);
+/// A lazy entry outlasts the process after this time. A member syncs it then, because it applies only committed entries.
+const LAZY_WAIT: Duration = Duration::from_millis(10);
+/// It outlasts a power failure after this time.
+const LAZY_SYNC_WAIT: Duration = Duration::from_millis(500);
+/// More lazy bytes are synced when they are written. Otherwise the next confirm would wait for them.
+const LAZY_BYTES_MAX: u64 = 128 << 10;
 /// After this time without work, a mark is written to the log.
 const IDLE_WAIT: Duration = Duration::from_millis(10);
 /// Limits of a small group: messages, bytes and jobs.
@@ -38,6 +42,8 @@ pub(crate) enum LogJob {
     /// Gives the space of these ascending slots back to the file system.
     Release(Vec<PageFileSlot>),
     Checkpoint(Box<CheckpointRequest>),
+    /// See [`Store::mark_next_as_vital`](crate::Store::mark_next_as_vital).
+    Vital(LogIndex),
     /// Begins a new segment if the file of the active one was deleted.
     CheckActiveFile,
     /// Seals the log and ends the log thread.
@@ -51,6 +57,13 @@ pub(crate) enum JobPriority {
     Confirms(u32),
     Soon,
     Lazy,
+}
+
+/// What a group of jobs needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum GroupNeed {
+    Write,
+    Sync,
 }
 
 pub(crate) struct LogQueue {
@@ -71,6 +84,9 @@ struct PendingLogJobs {
     since: Option<Instant>,
     /// Disk bytes of the entries.
     bytes: u64,
+    /// When the lazy entries that were only written must be synced, and their bytes.
+    written: Option<(Instant, u64)>,
+    is_member: bool,
     /// The log thread does not know yet that it has idle work.
     has_idle_work: bool,
     /// When the log thread last woke for work; `None` while it waits.
@@ -103,6 +119,7 @@ impl LogQueue {
         let waiting = PendingLogJobs {
             sync_pacer: SyncPacer::new(pause_max),
             gathering: Gathering::new(if is_member { Duration::ZERO } else { pause_max }),
+            is_member,
             ..PendingLogJobs::default()
         };
         LogQueue {
@@ -137,10 +154,10 @@ impl LogQueue {
         }
     }
 
-    /// Treats the waiting lazy jobs like awaited ones.
+    /// Treats the unsynced lazy jobs like awaited ones.
     pub fn hurry(&self) {
         let mut waiting = self.lock();
-        if waiting.since.is_some() {
+        if waiting.since.is_some() || waiting.written.is_some() {
             waiting.messages = waiting.messages.max(1);
             self.wake(waiting);
         }
@@ -154,7 +171,7 @@ impl LogQueue {
     fn wake(&self, mut waiting: MutexGuard<'_, PendingLogJobs>) {
         let is_due = match waiting.sleep_state {
             SleepState::Awake => false,
-            SleepState::UntilAny => !waiting.jobs.is_empty(),
+            SleepState::UntilAny => !waiting.jobs.is_empty() || waiting.messages > 0,
             SleepState::UntilUrgent => waiting.urgent || waiting.messages > 0,
             SleepState::UntilMessages(messages) => waiting.urgent || waiting.messages >= messages,
         };
@@ -180,7 +197,21 @@ impl LogQueue {
     /// Takes all waiting jobs. Only the holder of the [`LogThread`](crate::log_thread::LogThread)
     /// may do so.
     pub fn take(&self) -> Vec<LogJob> {
-        self.lock().take()
+        self.lock().take(Instant::now())
+    }
+
+    /// Like [`LogQueue::take`], for a caller that syncs only if the group needs it.
+    pub fn take_with_need(&self, now: Instant) -> (Vec<LogJob>, GroupNeed) {
+        let mut waiting = self.lock();
+        let (due, bytes) = waiting.written.unwrap_or((now + LAZY_SYNC_WAIT, 0));
+        let bytes = bytes + waiting.bytes;
+        let is_awaited = waiting.urgent || waiting.messages > 0 || waiting.is_member;
+        if is_awaited || now >= due || bytes >= LAZY_BYTES_MAX {
+            return (waiting.take(now), GroupNeed::Sync);
+        }
+        (waiting.since, waiting.bytes) = (None, 0);
+        waiting.written = (bytes > 0).then_some((due, bytes));
+        (std::mem::take(&mut waiting.jobs), GroupNeed::Write)
     }
 
     /// Takes all waiting jobs if they are a small group on a fast disk. `room`: free bytes in the
@@ -188,7 +219,7 @@ impl LogQueue {
     pub fn take_small(&self, room: u64) -> Option<Vec<LogJob>> {
         let mut waiting = self.lock();
         let is_small = waiting.is_small() && waiting.bytes <= room;
-        is_small.then(|| waiting.take())
+        is_small.then(|| waiting.take(Instant::now()))
     }
 
     /// Whether the waiting jobs are a small group on a fast disk.
@@ -265,6 +296,8 @@ impl LogQueue {
                     break;
                 }
                 (since + LAZY_WAIT, SleepState::UntilUrgent)
+            } else if waiting.written.is_some_and(|(due, _)| now >= due) {
+                break;
             } else if waiting.has_idle_work || now >= idle_at {
                 (waiting.has_idle_work, waiting.busy_since) = (false, Some(now));
                 return WakeReason::Idle;
@@ -272,7 +305,8 @@ impl LogQueue {
                 // That is soon enough for a lazy job, so none needs to wake this thread.
                 (idle_at, SleepState::UntilUrgent)
             } else {
-                (idle_at, SleepState::UntilAny)
+                let sync_due = waiting.written.map_or(idle_at, |(due, _)| due);
+                (idle_at.min(sync_due), SleepState::UntilAny)
             };
             waiting.sleep_state = sleeper;
             let woken = self
@@ -317,11 +351,11 @@ impl PendingLogJobs {
             && self.gathering_wait(Instant::now()).is_none()
     }
 
-    fn take(&mut self) -> Vec<LogJob> {
+    fn take(&mut self, now: Instant) -> Vec<LogJob> {
         self.syncing_messages = std::mem::take(&mut self.messages);
-        self.gathering.taken(Instant::now(), self.syncing_messages);
+        self.gathering.taken(now, self.syncing_messages);
         self.urgent = false;
-        self.since = None;
+        (self.since, self.written) = (None, None);
         self.bytes = 0;
         std::mem::take(&mut self.jobs)
     }
@@ -330,7 +364,7 @@ impl PendingLogJobs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{LogIndex, LogShard, LogTime, Term};
+    use crate::ids::{LogShard, LogTime, Term};
     use crate::log_entry::LogEntryBuilder;
 
     const QUICK: Duration = Duration::from_micros(50);
@@ -400,6 +434,29 @@ mod tests {
             queue.synced(1, QUICK);
             assert!(!queue.is_syncing_awaited());
         }
+    }
+
+    #[test]
+    fn lazy_entries_are_synced_with_the_next_group_or_when_they_are_old_or_many() {
+        use GroupNeed::{Sync, Write};
+        let (queue, start) = (LogQueue::new(Duration::ZERO, false), Instant::now());
+        let need = |queue: &LogQueue, priority, bytes, ms| {
+            queue.push(LogJob::Append(entry(1, bytes)), priority);
+            queue.take_with_need(start + Duration::from_millis(ms)).1
+        };
+        let lazy = |bytes, ms| need(&queue, JobPriority::Lazy, bytes, ms);
+        assert_eq!(
+            [lazy(9, 0), lazy(9, 499), lazy(9, 500)],
+            [Write, Write, Sync]
+        );
+        assert_eq!([lazy(100_000, 501), lazy(100_000, 502)], [Write, Sync]);
+        assert_eq!(lazy(9, 503), Write);
+        assert_eq!(need(&queue, JobPriority::Confirms(1), 9, 504), Sync);
+        assert_eq!(lazy(9, 1003), Write);
+        queue.hurry();
+        assert_eq!(queue.take_with_need(start).1, Sync);
+        let of_member = LogQueue::new(Duration::ZERO, true);
+        assert_eq!(need(&of_member, JobPriority::Lazy, 9, 0), Sync);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::key_index::KeyIndexRequest;
 use crate::known_damage::DamagedPart;
 use crate::loaded_record::LoadedRecords;
 use crate::log_entry::LogEntry;
-use crate::log_queue::{IdleWork, LogJob, LogQueue, WakeReason};
+use crate::log_queue::{GroupNeed, IdleWork, LogJob, LogQueue, WakeReason};
 use crate::log_writer::LogWriter;
 use crate::page_file::PageSlotSet;
 use crate::page_writer::PageWriter;
@@ -197,8 +197,8 @@ impl LogThread {
             }
             let outcome = match wake {
                 WakeReason::Jobs => {
-                    let jobs = queue.take();
-                    engine.drain(jobs, &|event| outbox.push(event))
+                    let (jobs, need) = queue.take_with_need(Instant::now());
+                    engine.drain_for(need, jobs, &|event| outbox.push(event))
                 }
                 // The owner committed a small group in the meantime: the idle time starts again.
                 WakeReason::Idle if queue.is_running() => Ok(LogThreadNext::Continue),
@@ -256,6 +256,16 @@ impl LogThread {
         jobs: Vec<LogJob>,
         report: &dyn Fn(StoreEvent),
     ) -> Result<LogThreadNext, StoreError> {
+        self.drain_for(GroupNeed::Sync, jobs, report)
+    }
+
+    /// Entries that are only written stay in the group.
+    fn drain_for(
+        &mut self,
+        need: GroupNeed,
+        jobs: Vec<LogJob>,
+        report: &dyn Fn(StoreEvent),
+    ) -> Result<LogThreadNext, StoreError> {
         let mut pages = Vec::new();
         let mut next = LogThreadNext::Continue;
         let group = &mut self.group;
@@ -276,6 +286,9 @@ impl LogThread {
                 LogJob::Page(slot, bytes) => pages.push((slot, bytes)),
                 LogJob::Release(slots) => self.pages.file.release(&slots),
                 LogJob::Checkpoint(order) => group.checkpoint = Some(order),
+                LogJob::Vital(index) => {
+                    (self.record.iter()).for_each(|record| record.set_vital(index));
+                }
                 LogJob::CheckActiveFile => self.log.leave_deleted_file(),
                 LogJob::Close => next = LogThreadNext::End,
             }
@@ -283,7 +296,12 @@ impl LogThread {
         if next == LogThreadNext::End {
             self.refusals.may_wait.store(false, Ordering::Relaxed);
         }
-        self.write_or_wait(|this| this.commit(report))?;
+        // A group that has waited for space may have awaited entries.
+        if need == GroupNeed::Sync || self.is_waiting() {
+            self.write_or_wait(|this| this.commit(report))?;
+        } else {
+            self.write_or_wait(LogThread::write)?;
+        }
         if !pages.is_empty() {
             self.write_pages(pages)?;
         }
@@ -314,27 +332,36 @@ impl LogThread {
         if waits { Ok(()) } else { outcome }
     }
 
-    /// Writes and syncs the group.
-    fn commit(&mut self, report: &dyn Fn(StoreEvent)) -> Result<(), StoreError> {
+    /// Writes the part of the group that the log writer does not have.
+    fn write(&mut self) -> Result<(), StoreError> {
         let group = &mut self.group;
-        if group.writes == 0 {
-            // A mark may have been refused.
-            return self.log.catch_up(0);
+        if group.writes > 0 {
+            group.segment.get_or_insert(self.log.segment());
         }
-        let segment = *group.segment.get_or_insert(self.log.segment());
         loop {
             let truncation = group.truncations.front();
             let end = truncation.map_or(group.entries.len(), |(end, _)| *end);
             while group.written < end {
                 group.written += self.log.write_some(&group.entries[group.written..end])?;
+                // Each header says what a mark would.
+                self.unmarked = false;
             }
             let Some((_, truncation)) = truncation else {
-                break;
+                // Even without entries, a mark may have been refused.
+                return self.log.catch_up(0);
             };
             self.log.truncate(*truncation)?;
             group.truncations.pop_front();
         }
-        self.log.catch_up(0)?;
+    }
+
+    /// Writes and syncs the group.
+    fn commit(&mut self, report: &dyn Fn(StoreEvent)) -> Result<(), StoreError> {
+        self.write()?;
+        let group = &mut self.group;
+        let Some(segment) = group.segment else {
+            return Ok(());
+        };
         let start = Instant::now();
         self.log.sync()?;
         self.queue.synced(group.messages, start.elapsed());
@@ -379,8 +406,11 @@ impl LogThread {
         // here.
         self.log.verify()?;
         let outbox = self.outbox.clone();
+        let has_waited = self.is_waiting();
         self.write_or_wait(|this| {
-            this.commit(&|event| outbox.push(event))?;
+            if has_waited {
+                this.commit(&|event| outbox.push(event))?;
+            }
             if this.record.as_ref().is_some_and(|record| record.is_lost()) {
                 this.record_sync(None)?;
             }

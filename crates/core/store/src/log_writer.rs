@@ -10,8 +10,10 @@
 
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use crate::disk::{Disk, DiskFile, write_at};
+use crate::disk_account::DiskAccount;
 use crate::error::StoreError;
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryKind, SEGMENT_HEADER_BYTES, encode_segment_header,
@@ -41,6 +43,9 @@ pub(crate) struct LogWriter {
     /// A write or sync has failed, so the file may lack them.
     must_rewrite: bool,
     zeros: ZerosAhead,
+    account: Arc<DiskAccount>,
+    /// The bytes that were written since the last sync, and the time that this took.
+    dirty: (u64, Duration),
     /// Log position below which everything is durable.
     synced: u64,
     /// The highest synced position in any written entry header.
@@ -112,6 +117,7 @@ impl LogWriter {
         node: NodeId,
         table: Arc<Mutex<SegmentTable>>,
         spares: Arc<SpareSegments>,
+        account: Arc<DiskAccount>,
         segment_bytes: u64,
         upcoming: NextSegment,
     ) -> Result<LogWriter, StoreError> {
@@ -144,6 +150,8 @@ impl LogWriter {
             truncation: None,
             must_rewrite: false,
             zeros: ZerosAhead::new(segment_bytes),
+            account,
+            dirty: Default::default(),
             synced,
             announced,
             time,
@@ -288,12 +296,15 @@ impl LogWriter {
             left -= part;
         }
         let (file, start) = (&*self.active.file, self.active.end);
+        let began = self.disk.now();
         let written = if end - start < LARGE_WRITE_BYTES {
             file.write_vectored_at(&mut slices, start)
         } else {
             write_in_pieces(file, &slices, start)
         };
         written.map_err(|error| self.fail("write", error))?;
+        self.dirty.0 += end - start + ahead;
+        self.dirty.1 += self.disk.now() - began;
         self.announced = self.synced;
         self.active.end = end;
         self.active.zeroed_to = self.active.zeroed_to.max(end + ahead);
@@ -303,7 +314,7 @@ impl LogWriter {
     /// How many zeros to write after entries that end at `end`.
     fn ahead(&mut self, end: u64) -> u64 {
         let active = &self.active;
-        let wanted = self.zeros.after_write(end - active.end);
+        self.zeros.note_write(end - active.end);
         if active.has_leftovers {
             // A zero word tells the end of the log from a torn entry. Whole pages need not be read first.
             let zeroed_to = (end + 8).next_multiple_of(PAGE_BYTES);
@@ -312,10 +323,11 @@ impl LogWriter {
                 false => zeroed_to.min(active.entries_end_max.max(end) + 8) - end,
             };
         }
-        match end <= active.zeroed_to {
-            true => 0,
-            false => wanted.min(active.entries_end_max.saturating_sub(end)),
+        if end <= active.zeroed_to {
+            return 0;
         }
+        let wanted = self.zeros.wanted(self.account.bytes_within_latency());
+        wanted.min(active.entries_end_max.saturating_sub(end))
     }
 
     /// Makes everything written durable.
@@ -325,8 +337,12 @@ impl LogWriter {
     }
 
     fn sync_active(&mut self) -> Result<(), StoreError> {
+        let began = self.disk.now();
         let synced = self.active.file.sync_data();
         synced.map_err(|error| self.fail("sync", error))?;
+        let (bytes, took) = std::mem::take(&mut self.dirty);
+        let now = self.disk.now();
+        self.account.synced(bytes, took + (now - began), now);
         self.synced = self.active.base + self.active.end;
         let mut table = self.table.lock().expect("no holder of the table panics");
         table.active().is_reusable &= self.active.is_reusable;

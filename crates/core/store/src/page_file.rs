@@ -141,6 +141,12 @@ impl PageFile {
         }
     }
 
+    /// See [`DiskFile::write_back`].
+    pub fn write_back(&self, first: PageFileSlot, last: PageFileSlot) -> Result<(), StoreError> {
+        let written = (self.file).write_back(place(first), place(last) + SLOT_BYTES - place(first));
+        written.map_err(StoreError::io(NAME, "write"))
+    }
+
     pub fn sync(&self) -> Result<(), StoreError> {
         self.file.sync_data().map_err(StoreError::io(NAME, "sync"))
     }

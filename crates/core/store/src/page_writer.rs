@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use crate::disk_account::{DiskAccount, REQUEST_BYTES};
 use crate::error::StoreError;
 use crate::ids::PageFileSlot;
 use crate::page_file::PageFile;
@@ -15,6 +16,7 @@ pub(crate) struct PageWriter {
     unsynced: Mutex<UnsyncedPages>,
     /// Held during a sync. Of two concurrent ones, only one would learn of a failure.
     syncing: Mutex<()>,
+    account: Arc<DiskAccount>,
 }
 
 #[derive(Default)]
@@ -28,11 +30,12 @@ struct UnsyncedPages {
 }
 
 impl PageWriter {
-    pub fn new(file: Arc<PageFile>) -> PageWriter {
+    pub fn new(file: Arc<PageFile>, account: Arc<DiskAccount>) -> PageWriter {
         PageWriter {
             file,
             unsynced: Mutex::default(),
             syncing: Mutex::default(),
+            account,
         }
     }
 
@@ -54,6 +57,25 @@ impl PageWriter {
         self.lock().write(&self.file)
     }
 
+    /// Sends these pages to the disk in slices, and leaves the last one to the sync.
+    fn write_back(&self, mut slots: Vec<PageFileSlot>) -> Result<(), StoreError> {
+        slots.sort_unstable();
+        let (mut first, mut price, slice) = (0, 0, self.account.take_slice());
+        for (next, pair) in (1..).zip(slots.windows(2)) {
+            let is_adjacent = pair[1].0 <= pair[0].0 + 1;
+            price += if is_adjacent {
+                PageFile::slot_bytes()
+            } else {
+                REQUEST_BYTES
+            };
+            if price >= slice {
+                self.file.write_back(slots[first], pair[0])?;
+                (first, price) = (next, 0);
+            }
+        }
+        Ok(())
+    }
+
     /// Makes all added pages durable, and returns their slots.
     pub fn sync(&self) -> Result<Vec<PageFileSlot>, StoreError> {
         let _syncing = self.syncing.lock().expect("no holder of the sync panics");
@@ -62,8 +84,10 @@ impl PageWriter {
             unsynced.is_sync_requested = false;
             unsynced.write(&self.file)?;
             let (count, failures) = (unsynced.written, unsynced.failures);
+            let slots = unsynced.pages.iter().map(|(slot, _)| *slot).collect();
             drop(unsynced);
-            self.file.sync().inspect_err(|_| self.lock().fail())?;
+            let synced = self.write_back(slots).and_then(|()| self.file.sync());
+            synced.inspect_err(|_| self.lock().fail())?;
             let mut unsynced = self.lock();
             // A write of the log thread may have got the error that concerns these pages.
             if unsynced.failures == failures {

@@ -10,6 +10,7 @@ use crate::backup::KeptCheckpoints;
 use crate::checkpoint::CheckpointFile;
 use crate::compaction::{CompactionProgress, SegmentCompaction, discard};
 use crate::disk::{Disk, REMOVAL_PAUSE, remove_in_pieces};
+use crate::disk_account::DiskAccount;
 use crate::doubt;
 use crate::error::{LoadError, StoreError};
 use crate::examination::missing;
@@ -35,6 +36,7 @@ pub(crate) struct StorePool {
     pub disk: Arc<dyn Disk>,
     pub node: NodeId,
     pub reader: RecordReader,
+    pub account: Arc<DiskAccount>,
     pub pages: Arc<PageFile>,
     pub page_writer: Arc<PageWriter>,
     pub spares: Arc<SpareSegments>,
@@ -145,7 +147,8 @@ impl StorePool {
             CompactionTask::Requested { run, live } => {
                 let generation = self.next_generation.fetch_add(1, Ordering::Relaxed);
                 let table = self.table.lock().expect("no holder of the table panics");
-                match SegmentCompaction::new(self.node, &table, &run, generation, live) {
+                let account = self.account.clone();
+                match SegmentCompaction::new(self.node, &table, &run, generation, live, account) {
                     Some(compaction) => compaction,
                     None => return Ok(Some(StoreEvent::CompactionAbandoned)),
                 }
@@ -256,7 +259,13 @@ impl StorePool {
             .map(|(id, _)| *id)
             .collect();
         let mut read = Vec::with_capacity(missing.len());
-        self.reader.load(&missing, |_, record| read.push(record));
+        if !missing.is_empty() {
+            let began = self.disk.now();
+            self.reader.prefetch(&missing, &self.account);
+            self.reader.load(&missing, |_, record| read.push(record));
+            let now = self.disk.now();
+            self.account.loaded(now - began, now);
+        }
         let mut read = read.into_iter();
         wanted
             .into_iter()
@@ -285,7 +294,7 @@ impl StorePool {
         checkpoint: Box<CheckpointFile>,
         encode: StateEncoder,
     ) -> Result<Option<StoreEvent>, StoreError> {
-        let write = || checkpoint.write_with(&*self.disk, self.node, &*encode);
+        let write = || checkpoint.write_with(&*self.disk, self.node, &*encode, &self.account);
         let synced = self.sync_pages();
         let error = match synced.and_then(|()| self.refusals.with_reserve(write)) {
             Ok(state_bytes) => {

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 
 pub(crate) use self::entries::EntryRange;
 use crate::disk::Disk;
+use crate::disk_account::DiskAccount;
 use crate::error::{LoadError, REMEDY_LOG, StoreError};
 use crate::examination::missing;
 use crate::file_window::{LogEntryError, SegmentLocation};
@@ -41,6 +42,16 @@ impl RecordReader {
             node,
             table,
             files: Mutex::new(Vec::new()),
+        }
+    }
+
+    /// Lets the next load of these ascending records find them in the page cache.
+    pub fn prefetch(&self, mut ids: &[RecordId], account: &DiskAccount) {
+        while let [first, _, ..] = *ids
+            && let Ok((reader, _)) = self.reader_for(first, &mut None)
+        {
+            let done = reader.prefetch(ids, |id| self.locate(id).ok(), account);
+            ids = &ids[done..];
         }
     }
 

@@ -78,6 +78,7 @@ pub(crate) fn check_directory(
     scan.close_last_gap()?;
     scan.join_sequences()?;
     scan.cut_end = scan.find_cut_end();
+    scan.check_vital_entry()?;
     Ok(DirectoryCheck { scan, roots })
 }
 

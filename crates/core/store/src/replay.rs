@@ -15,7 +15,7 @@ use crate::segment::LogSegment;
 /// Iterates over the entries that the checkpoint does not contain, in log order, without the
 /// voided ones. Ends after an error. Memory holds a read buffer and the current entry.
 ///
-/// In a single node, records can be damaged. Read them from the open store, which verifies each.
+/// Records can be damaged. Read them from the open store, which verifies each.
 pub struct LogReplay {
     disk: Arc<dyn Disk>,
     node: NodeId,

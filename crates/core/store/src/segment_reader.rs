@@ -4,9 +4,10 @@
 //! seek point → rows of the seek table → header and heads of the entry → the record
 //! ```
 //!
-//! Each step reads only the blocks of 4 KB that it needs, and the kernel's read-ahead is off. Where
-//! the wanted records are [dense](density), reads grow to 64 KB and the kernel reads ahead. So reads
-//! cost at most twice the wanted bytes, plus the heads of their entries and 12 KB for each record.
+//! Each step reads only the blocks of 4 KB that it needs, and the kernel's read-ahead is off: a
+//! [prefetch](crate::prefetch) has chosen the requests. Where the wanted records are [dense](density), reads grow to
+//! 64 KB and the kernel reads ahead, also
+//! beyond this load.
 //!
 //! Damage costs only the records that it hits. A walk continues at the next valid header, and one wrong bit in a header
 //! or in the heads is corrected. A record is never corrected: its checksum has the last word.
@@ -22,11 +23,13 @@ use std::sync::{Arc, Mutex};
 
 use self::density::{CHUNK_BYTES, ReadDensity};
 use crate::disk::{Disk, DiskFile, ReadAhead};
+use crate::disk_account::DiskAccount;
 use crate::error::StoreError;
 use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
 use crate::format::{LOG_ENTRY_HEADER_BYTES, LOG_ENTRY_MAGIC, LogEntryHeader, LogEntryKind, crc};
-use crate::ids::{LogIndex, LogShard, NodeId, SegmentKey};
+use crate::ids::{LogIndex, LogShard, NodeId, RecordId, SegmentKey};
 use crate::log_entry::{RecordHead, RecordHeads};
+use crate::prefetch::Prefetch;
 use crate::record_reader::{corrupt, refuse};
 use crate::salvage::ReadableFile;
 use crate::segment::{BLOCK_BYTES, EntryBounds, POINT_BYTES, SeekTable, StoredSeekRows};
@@ -142,6 +145,25 @@ impl SegmentReader {
     /// Bytes read from the file so far.
     pub fn read_bytes(&self) -> u64 {
         self.window.read_bytes + self.seek_rows.read_bytes
+    }
+
+    /// Fetches the first of these ascending records, as far as they lie in this segment. Returns how many it has
+    /// passed, which is at least one.
+    pub fn prefetch(
+        &self,
+        ids: &[RecordId],
+        locate: impl Fn(RecordId) -> Option<EntryBounds>,
+        account: &DiskAccount,
+    ) -> usize {
+        let entries = ids.chunk_by(|a, b| (a.shard(), a.index()) == (b.shard(), b.index()));
+        let here = |id| locate(id).filter(|it| it.segment == self.at.key);
+        let entries = Vec::from_iter(entries.map_while(|ids| Some((here(ids[0])?, ids))));
+        Prefetch::new(self.file.file.file.clone(), self.at, account).run(&entries);
+        entries
+            .iter()
+            .map(|(_, ids)| ids.len())
+            .sum::<usize>()
+            .max(1)
     }
 
     /// Finds an entry and reads its heads; `None` if compaction has removed it.

@@ -8,11 +8,14 @@
 //! Caveats: a crash undoes directory changes strictly from the last one backwards, as on a
 //! journaling file system; and a page never mixes the contents of more than two writes.
 
+mod speed;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+pub use self::speed::DiskSpeed;
 use crate::disk::{Disk, DiskFile};
 use crate::lock::{DataDirLock, LockSuperseded};
 
@@ -64,6 +67,7 @@ struct SimDiskState {
     holder: Option<u64>,
     locks: u64,
     has_rival: bool,
+    clock: speed::DiskClock,
 }
 
 #[derive(Clone, Copy)]
@@ -85,6 +89,8 @@ struct SimFile {
     allocated: u64,
     /// The pages that take no space.
     holes: BTreeSet<usize>,
+    /// The dirty pages that the device has already.
+    written_back: BTreeSet<usize>,
 }
 
 #[derive(Clone)]
@@ -521,6 +527,10 @@ impl Disk for SimDisk {
         Some(state.capacity_bytes?.saturating_sub(state.used()))
     }
 
+    fn now(&self) -> std::time::Duration {
+        self.lock_state().clock.now
+    }
+
     fn boot_id(&self) -> Option<u128> {
         Some(u128::from(self.lock_state().boots) + 1)
     }
@@ -692,8 +702,16 @@ impl DiskFile for SimFileHandle {
         self.disk.lock_state().writeback_bytes += len;
     }
 
+    fn write_back(&self, offset: u64, len: u64) -> io::Result<()> {
+        let pages = offset as usize / PAGE_BYTES..((offset + len) as usize).div_ceil(PAGE_BYTES);
+        self.disk.lock_state().write_pages(self.file, pages);
+        Ok(())
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock_state();
+        state.write_pages(self.file, 0..usize::MAX);
+        state.files[self.file].written_back.clear();
         let stepped = state.step();
         stepped.inspect_err(|_| state.drop_if_refused(self.file))?;
         state.syncs += 1;

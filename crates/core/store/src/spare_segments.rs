@@ -11,8 +11,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
-use crate::disk::{Disk, DiskFile, write_at};
+use crate::disk::{Disk, DiskFile, remove_in_pieces, write_at};
 use crate::error::{StoreError, is_full};
 use crate::format::SEGMENT_HEADER_BYTES;
 use crate::key_index;
@@ -146,6 +147,8 @@ impl SpareSegments {
             Err(error) => return Err(StoreError::io(&draft, "write")(error)),
         };
         if let Some(name) = surplus {
+            // A start removes a spare that is too short. If this is refused, the rest is discarded.
+            let _ = remove_in_pieces(&*self.disk, &name, Duration::ZERO);
             self.discard(name)?;
         }
         Ok(true)

@@ -29,6 +29,7 @@ use crate::backup::KeptCheckpoints;
 use crate::cache::{ReadCache, TailCache};
 use crate::checkpoint::CheckpointShard;
 use crate::disk::Disk;
+use crate::disk_account::{DiskAccount, DiskFigures};
 use crate::doubt;
 use crate::error::{AppendError, StoreError};
 use crate::floor::WholeLog;
@@ -86,6 +87,9 @@ pub struct Store {
     cut_end: Option<CutEnd>,
     doubt: Option<LastEntry>,
     pub(crate) damage: Vec<KnownDamage>,
+    /// See [`Store::entry_without_records`].
+    without_records: Vec<LogEntry>,
+    account: Arc<DiskAccount>,
     tail: TailCache,
     reads: ReadCache,
     pub(crate) pages: PageAllocator,
@@ -138,6 +142,7 @@ impl Store {
             member,
             options,
             tail,
+            without_records,
             drive,
         } = checked;
         let segment_bytes = options.segment_bytes.next_multiple_of(SEGMENT_HEADER_BYTES);
@@ -153,6 +158,7 @@ impl Store {
             Some(file) => doubt::recover(&*disk, &file.record(), cut_end.as_ref())?,
             None => None,
         };
+        let damage = (member.as_ref()).map_or_else(Vec::new, |_| log.passed_damage().to_vec());
         let mut opened = log.recover(options.new_node_id)?;
         if let Some(file) = &member {
             file.repair()?;
@@ -160,7 +166,8 @@ impl Store {
         let whole = Arc::new(WholeLog::new(member.is_some()));
         let node = opened.node;
         let pages = Arc::new(opened.pages);
-        let page_writer = Arc::new(PageWriter::new(pages.clone()));
+        let account = Arc::new(DiskAccount::default());
+        let page_writer = Arc::new(PageWriter::new(pages.clone(), account.clone()));
         let spares = Arc::new(SpareSegments::open(disk.clone(), segment_bytes)?);
         let table = Arc::new(Mutex::new(opened.table));
         let log = LogWriter::begin(
@@ -168,6 +175,7 @@ impl Store {
             node,
             table.clone(),
             spares.clone(),
+            account.clone(),
             segment_bytes,
             opened.upcoming,
         )?;
@@ -229,6 +237,7 @@ impl Store {
             disk: disk.clone(),
             node,
             reader: RecordReader::new(disk.clone(), node, table.clone()),
+            account: account.clone(),
             pages,
             page_writer,
             spares: spares.clone(),
@@ -262,7 +271,9 @@ impl Store {
             member: None,
             cut_end,
             doubt,
-            damage: Vec::new(),
+            damage,
+            without_records,
+            account,
             tail,
             reads: ReadCache::new(options.read_bytes_max),
             pages: slots,
@@ -334,6 +345,23 @@ impl Store {
     /// The average duration of recent syncs; `None` before the first one.
     pub fn sync_time(&self) -> Option<Duration> {
         self.queue.sync_time()
+    }
+
+    /// So many unsynced bytes keep the disk busy. More would only delay the confirms of others.
+    #[inline]
+    pub fn admitted_bytes(&self) -> usize {
+        self.account.admitted_bytes()
+    }
+
+    pub fn disk_figures(&self) -> DiskFigures {
+        self.account.figures(self.disk.now())
+    }
+
+    /// Concerns the next entry of shard 0. If a single node later loses it with the end of its log, the start is
+    /// refused.
+    pub fn mark_next_as_vital(&mut self) {
+        let next = self.last_index(sync_record::SHARD).next();
+        self.queue.push(LogJob::Vital(next), JobPriority::Lazy);
     }
 
     /// For how long the log thread has waited for its disk, if that is so long that the disk hangs.

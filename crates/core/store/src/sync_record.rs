@@ -6,6 +6,8 @@
 //!  8  8  node tag                            40  8  term of the last entry of shard 0 there
 //! 16 16  the machine's boot id; 0: unknown;  48  8  its index
 //!        all ones: the store was closed      56  4  CRC of bytes 0..56
+//!                                            60  8  index of the last vital entry; 0: none
+//!                                            68  4  CRC of bytes 0..56 and 60..68; 0.5.0 ends before these two
 //! ```
 //!
 //! It is overwritten after each sync of the log, before that sync is reported. It is synced only
@@ -17,7 +19,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::disk::{Disk, DiskFile, write_at};
@@ -33,7 +35,8 @@ pub(crate) const SHARD: LogShard = LogShard::new(0);
 pub(crate) const SYNC_DELAY: Duration = Duration::from_millis(250);
 const MAGIC: [u8; 8] = *b"TroikaSy";
 const CRC_AT: usize = 56;
-const BYTES: usize = CRC_AT + 4;
+const VITAL_AT: usize = CRC_AT + 4;
+const BYTES: usize = VITAL_AT + 12;
 const CLOSED: u128 = u128::MAX;
 
 /// The last entry of a log. Elections compare logs in this order.
@@ -55,6 +58,8 @@ pub(crate) struct RecordedSync {
     pub position: u64,
     pub last: LastEntry,
     pub is_exact: bool,
+    /// It may lie after `last`.
+    pub vital: LogIndex,
 }
 
 impl RecordedSync {
@@ -76,12 +81,25 @@ impl RecordedSync {
             term: Term(cut.u64()?),
             index: LogIndex::from_disk(cut.u64()?)?,
         };
-        (cut.u32()? == crc(&bytes[..CRC_AT]) && tag == node.tag()).then_some(RecordedSync {
+        let is_valid = cut.u32()? == crc(&bytes[..CRC_AT]) && tag == node.tag();
+        let vital = cut
+            .u64()
+            .filter(|it| cut.u32() == Some(vital_sum(bytes, *it)));
+        is_valid.then_some(RecordedSync {
+            vital: vital.and_then(LogIndex::from_disk).unwrap_or_default(),
             position,
             last,
             is_exact: boot == CLOSED || Some(boot) == boot_id,
         })
     }
+}
+
+/// It includes the rest of the record, which an earlier release overwrites alone.
+fn vital_sum(record: &[u8], vital: u64) -> u32 {
+    let mut bytes = [0; CRC_AT + 8];
+    bytes[..CRC_AT].copy_from_slice(&record[..CRC_AT]);
+    bytes[CRC_AT..].copy_from_slice(&vital.to_le_bytes());
+    crc(&bytes)
 }
 
 /// Gives a copy of a log a durable file that says nothing. Without any, it would look like the log of an earlier
@@ -97,6 +115,7 @@ pub(crate) struct SyncRecord {
     file: Arc<dyn DiskFile>,
     node: NodeId,
     boot: u128,
+    vital: AtomicU64,
     is_sync_due: AtomicBool,
     /// A call was refused, and may have dropped the last write.
     is_lost: AtomicBool,
@@ -110,11 +129,14 @@ impl SyncRecord {
         position: u64,
         last: LastEntry,
     ) -> Result<Option<SyncRecord>, StoreError> {
+        let earlier = RecordedSync::read(disk, node)?.map(|it| it.vital);
+        let vital = earlier.filter(|it| *it <= last.index).unwrap_or_default();
         let begin = || {
             let record = SyncRecord {
                 file: open_or_create(disk, FILE)?,
                 node,
                 boot: disk.boot_id().unwrap_or(0),
+                vital: vital.number().into(),
                 is_sync_due: AtomicBool::new(false),
                 is_lost: AtomicBool::new(false),
             };
@@ -132,6 +154,11 @@ impl SyncRecord {
             Err(error) if is_full(&error) => remove_if_there(disk, FILE).map(|()| None),
             Err(error) => Err(StoreError::io(FILE, "write")(error)),
         }
+    }
+
+    /// For the next write.
+    pub fn set_vital(&self, index: LogIndex) {
+        self.vital.store(index.number(), Ordering::Relaxed);
     }
 
     /// Returns whether the caller must arrange a [`SyncRecord::sync`]. Otherwise one is pending.
@@ -175,7 +202,11 @@ impl SyncRecord {
         b[40..48].copy_from_slice(&last.term.0.to_le_bytes());
         b[48..56].copy_from_slice(&last.index.number().to_le_bytes());
         let sum = crc(&b[..CRC_AT]);
-        b[CRC_AT..].copy_from_slice(&sum.to_le_bytes());
+        b[CRC_AT..VITAL_AT].copy_from_slice(&sum.to_le_bytes());
+        let vital = self.vital.load(Ordering::Relaxed);
+        b[VITAL_AT..VITAL_AT + 8].copy_from_slice(&vital.to_le_bytes());
+        let sum = vital_sum(&b, vital);
+        b[VITAL_AT + 8..].copy_from_slice(&sum.to_le_bytes());
         b
     }
 }

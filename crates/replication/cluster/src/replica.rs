@@ -281,6 +281,10 @@ impl Replica {
         }
         let (shard, summary) = (self.settings.shard, self.consensus.summary());
         let index = self.applied.next();
+        let damaged = store.entry_without_records(shard, index);
+        if let Some(entry) = damaged.filter(|entry| entry.term() == summary.term(index)) {
+            return Some(entry.clone());
+        }
         self.reader
             .entry(shard, index, summary, &mut self.last_tag, store)
     }

@@ -39,10 +39,7 @@ impl BrokerEngine {
             member.replica.set_space(live_bytes, must_wait);
             must_wait |= member.replica.awaits_compaction();
         }
-        if self
-            .node
-            .set_awaits_space(must_wait || self.is_log_behind())
-        {
+        if self.node.set_awaits_space(must_wait) {
             // The next turn comes at once, and reads from the publishers again.
             self.cleaner.plan_again();
         }

@@ -6,6 +6,7 @@ mod inquiry;
 mod page_mending;
 mod record_ranges;
 mod report_file;
+mod vital;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use store::{NodeId, SimDisk, Store, StoreError, StoreOptions, StoreWaker};
 pub(crate) use self::containment::DamageContainment;
 pub(crate) use self::record_ranges::RecordRanges;
 pub(crate) use self::report_file::counted_records;
+pub(crate) use self::vital::may_narrow_access;
 use crate::cleaning::CompactionEnd;
 use crate::clock::Clock;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};

@@ -52,11 +52,12 @@ pub mod taps;
 #[cfg(test)]
 mod testing;
 mod units;
+mod unsynced;
 mod upgrade;
 mod volatile;
 
 use std::cell::LazyCell;
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use broker::command_batch::{CommandBatch, MessageBatch};
@@ -66,7 +67,6 @@ use broker::event::{
 use broker::id::{Index, Millis, SessionId, ShardId};
 use broker::memory::BufferLimits;
 use broker::node::{Node, PublisherPace};
-use broker::shared_bytes::SharedBytes;
 use broker::timeline::TimelineRecorder;
 use broker::topology::Topology;
 use broker::work::cost;
@@ -79,6 +79,7 @@ pub use error::EngineError;
 pub use member::{EngineRole, LeadChange};
 pub use open::has_clusters;
 pub use settings::{EngineSettings, node_config};
+pub use store::{DiskFigures, SYNC_BUCKETS_US};
 pub use units::megabytes;
 pub use upgrade::UpgradeError;
 
@@ -122,11 +123,7 @@ pub struct BrokerEngine {
     searches: HashMap<u64, u64>,
     /// When the log may next say that a search has skipped segments.
     next_search_warning: Millis,
-    /// Log entries that are not known to be synced, or in a member to be committed, with their size in bytes.
-    unsynced: VecDeque<(Index, usize)>,
-    unsynced_bytes: usize,
-    /// See [`BrokerEngine::set_unsynced_limit`].
-    unsynced_limit: usize,
+    unsynced: unsynced::UnsyncedEntries,
     /// When this many more are appended, settled log entries leave the cache.
     bytes_until_eviction: usize,
     /// The last entry that is part of the newest checkpoint.
@@ -210,8 +207,7 @@ impl BrokerEngine {
             AppendDurability::Lazy
         };
         let bytes = finished.memory_bytes();
-        self.unsynced.push_back((entry.index, bytes));
-        self.unsynced_bytes += bytes;
+        self.unsynced.push(entry.index, bytes);
         self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);
         if let Some(member) = &mut self.member {
             return member.propose(finished, durability, &mut self.records.store);
@@ -258,27 +254,6 @@ impl BrokerEngine {
         self.node.deadline().filter(|_| may_decide)
     }
 
-    fn synced(&mut self, index: Index) {
-        self.node.synced(index);
-        while let Some((first, bytes)) = self.unsynced.front().copied()
-            && first <= index
-        {
-            self.unsynced.pop_front();
-            self.unsynced_bytes -= bytes;
-        }
-    }
-
-    /// Bytes in memory that wait for the disk: log entries and spilled volatile messages.
-    pub fn unsynced_bytes(&self) -> usize {
-        self.unsynced_bytes + self.records.volatile.unwritten_bytes()
-    }
-
-    /// The caller reads from no client above this many [`BrokerEngine::unsynced_bytes`]. So that it rarely comes to
-    /// that, the publishers to the log are held above half of it. A small limit of memory lowers it.
-    pub fn set_unsynced_limit(&mut self, bytes: usize) {
-        self.unsynced_limit = bytes.min(self.buffer_limits().unsynced);
-    }
-
     #[inline]
     fn buffer_limits(&self) -> BufferLimits {
         self.node.topology().memory().buffer_limits()
@@ -293,33 +268,6 @@ impl BrokerEngine {
             member.replica.limit_window(limits.replication_window);
             self.records.store.limit_kept_tail(limits.kept_entries);
         }
-    }
-
-    fn is_log_behind(&self) -> bool {
-        self.unsynced_bytes > self.unsynced_limit / 2
-    }
-
-    /// Whether more than the limit waits for the disk. The largest message does not count if it has more than half of
-    /// that: otherwise it would stop all clients until it is written.
-    #[inline]
-    pub fn is_disk_behind(&self) -> bool {
-        let bytes_max = self.unsynced_limit;
-        let exempt = || {
-            let logged = self.unsynced.iter().map(|(_, bytes)| *bytes);
-            let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);
-            if largest > SharedBytes::LARGE_BYTES.max(bytes_max / 2) {
-                largest
-            } else {
-                0
-            }
-        };
-        self.unsynced_bytes() > bytes_max
-            && self.unsynced_bytes().saturating_sub(exempt()) > bytes_max
-    }
-
-    /// Bytes in memory that grow by publishing and shrink by consuming or syncing.
-    pub fn held_bytes(&self) -> usize {
-        self.records.volatile.bytes() + self.unsynced_bytes
     }
 
     /// Whether the store has no space for new messages.
@@ -568,23 +516,31 @@ impl Engine for BrokerEngine {
 
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, EngineError> {
         self.take_spilled()?;
+        let mut is_vital = false;
         match self.member {
             Some(_) if self.node.is_reading() => {
                 self.step_reading(batch, now);
                 return Ok(0);
             }
             Some(_) => self.decide_as_member(batch, now),
-            None => self
-                .node
-                .handle(batch, now, &self.records, &mut self.effects),
+            None => {
+                let reported = self.effects.changes.len();
+                (self.node).handle(batch, now, &self.records, &mut self.effects);
+                let mut changes = self.effects.changes[reported..].iter();
+                is_vital = changes.any(|it| damage::may_narrow_access(it, self.node.topology()));
+            }
         }
         let mut messages = 0;
         self.taps.advance(now);
         for mut entry in std::mem::take(&mut self.effects.entries) {
             messages += entry.heads.len();
             self.taps.stored(&mut entry);
+            if is_vital && entry.shard == ShardId::LOG {
+                self.records.store.mark_next_as_vital();
+            }
             self.append(entry)?;
         }
+        self.admit_publishers();
         self.node.advance(now, &self.records, &mut self.effects);
         assert!(
             self.effects.entries.is_empty(),

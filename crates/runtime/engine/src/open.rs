@@ -1,6 +1,6 @@
 //! The start of the engine: as a single node, as a member, or as a node that waits for its cluster.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -207,9 +207,7 @@ impl BrokerEngine {
             next_tag: 0,
             searches: HashMap::new(),
             next_search_warning: Millis(0),
-            unsynced: VecDeque::new(),
-            unsynced_bytes: 0,
-            unsynced_limit: usize::MAX,
+            unsynced: Default::default(),
             bytes_until_eviction: 0,
             checkpointed,
             upkeep: Default::default(),

@@ -23,6 +23,7 @@ pub struct LogProgress {
     /// This node knows of damage that is not healed.
     pub is_damaged: bool,
     pub upkeep: UpkeepCounts,
+    pub disk: store::DiskFigures,
 }
 
 /// The background work that this process has completed.
@@ -61,6 +62,7 @@ impl BrokerEngine {
             sync_time: store.sync_time(),
             is_damaged: self.is_damaged(),
             upkeep: self.upkeep,
+            disk: store.disk_figures(),
         }
     }
 }

@@ -280,7 +280,70 @@ fn a_cluster_sets_aside_only_what_no_member_has() {
 }
 
 #[test]
-fn members_that_all_start_with_damage_name_a_salvage_that_serves() {
+fn members_that_all_start_with_damage_serve_what_any_of_them_has() {
+    let mut cluster = SmallCluster::new(3);
+    (0..3).for_each(|node| cluster.start_as(node, "voter", 3));
+    let [leader, ..] = whole(&cluster);
+    done(&cluster.dir(leader), "queue declare orders");
+    for body in ["order-lost", "order-0", "order-1", "order-2", "order-3"] {
+        let send = format!("send queue://orders --body {body}");
+        done(&cluster.dir(leader), &send);
+    }
+    let has_it = |node| {
+        let said = troika(&cluster.dir(node), "backup copy");
+        said.status.success().then_some(())
+    };
+    (0..3).for_each(|node| cluster.until("it has all messages", || has_it(node)));
+    cluster.servers.fill_with(|| None);
+    for node in 0..3 {
+        for body in ["order-lost", &format!("order-{node}")] {
+            overwrite(&cluster.dir(node), body, b"O");
+        }
+    }
+    (0..3).for_each(|node| cluster.start(node));
+    let mut received = BTreeSet::new();
+    cluster.until("the intact messages are delivered", || {
+        let output = troika(&cluster.dir(0), "receive orders --all --timeout 2");
+        let bodies = String::from_utf8(output.stdout).unwrap();
+        received.extend(bodies.lines().map(str::to_owned));
+        (received.len() >= 4).then_some(())
+    });
+    assert_eq!(
+        Vec::from_iter(received),
+        ["order-0", "order-1", "order-2", "order-3"]
+    );
+    let lost = |node| json(&cluster.dir(node), "damage show")["messages"].as_u64();
+    assert_eq!((0..3).map(lost).sum::<Option<u64>>(), Some(1));
+}
+
+#[test]
+fn a_lost_end_brings_back_no_deleted_user_before_the_repair() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    add_user(api, "former", "management", ".*");
+    stop(&mut server);
+    let (server, api) = start(dir);
+    done(dir, "queue declare in-the-last-segment");
+    assert_eq!(call(api, GUEST, "DELETE", "/users/former", "").status, 204);
+    drop(server);
+    let (segment, _) = place_of(dir, "in-the-last-segment");
+    let file = OpenOptions::new().write(true).open(segment).unwrap();
+    file.write_all_at(&[0; 1 << 18], 4096).unwrap();
+    let server = OperatorServer::start(dir, "refused", &[]);
+    server.says("has changed a user or a permission");
+    server.says("--repair");
+    drop(server);
+    let said = done(dir, "inspect data --repair --yes");
+    assert!(
+        said.contains("ACCESS MAY BE BACK") && said.contains("former"),
+        "{said}"
+    );
+    start(dir);
+}
+
+#[test]
+fn members_that_all_lack_a_part_of_their_state_name_a_salvage_that_serves() {
     let mut cluster = SmallCluster::new(3);
     (0..3).for_each(|node| cluster.start_as(node, "voter", 3));
     let [leader, ..] = whole(&cluster);
@@ -295,7 +358,18 @@ fn members_that_all_start_with_damage_name_a_salvage_that_serves() {
     };
     (0..3).for_each(|node| cluster.until("it has all messages", || has_it(node)));
     cluster.servers.fill_with(|| None);
-    (0..3).for_each(|node| overwrite(&cluster.dir(node), "order-lost", b"O"));
+    (0..3).for_each(|node| {
+        let (segment, offset) = place_of(&cluster.dir(node), "order-lost");
+        let mut bytes = vec![0; offset as usize];
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open(segment)
+            .unwrap();
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        let header = bytes.windows(4).rposition(|it| it == b"TrFm").unwrap();
+        file.write_all_at(&[0; 16], header as u64).unwrap();
+    });
     (0..3).for_each(|node| cluster.start(node));
     let server = cluster.servers[leader].as_ref().unwrap();
     server.says("`troika restore DIR --salvage --data-dir NEW`");
@@ -305,5 +379,5 @@ fn members_that_all_start_with_damage_name_a_salvage_that_serves() {
     done(&single, "restore ../data --salvage");
     let _server = start(&single);
     assert_eq!(done(&single, "receive orders --count 1"), "order-kept\n");
-    assert_eq!(json(&single, "damage show")["messages"], 1);
+    assert!(done(&single, "damage show").contains("lost log entries: 1"));
 }

@@ -43,6 +43,9 @@ impl LoopQuery for MeasureDisk {
         if monitor.raised_since().disk.is_some() {
             status.state = DiskState::Alarm;
         }
+        let figures = view.event_loop.engine.log_progress().disk;
+        status.limits_publishers = figures.limits_publishers;
+        status.limits_consumers = figures.limits_consumers;
         Some(status)
     }
 }
@@ -71,6 +74,7 @@ fn status_of(disk: DiskUsage, space: SpaceUsage, limit_bytes: u64) -> DiskStatus
         debt_bytes: space.debt_bytes,
         debt_bytes_max: space.garbage_bytes_max,
         slows_publishers: space.slows_publishers,
+        ..DiskStatus::default()
     }
 }
 

@@ -211,6 +211,7 @@ fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
         "Size of the segments that compaction has written on this node",
         log.upkeep.compacted_bytes as f64,
     )?;
+    super::disk::write_speed(&log.disk, out)?;
     // A sync that hangs never enters the average.
     let stall = scrape
         .node

@@ -63,6 +63,12 @@ pub struct DiskStatus {
     /// Publishers are slowed while the debt is near this limit, or above it.
     pub debt_bytes_max: u64,
     pub slows_publishers: bool,
+    /// Within the last seconds, publishers have sent more than the disk writes.
+    #[serde(default)]
+    pub limits_publishers: bool,
+    /// Within the last seconds, a consumer has waited for reads from the disk.
+    #[serde(default)]
+    pub limits_consumers: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate};
-use rustix::io::Errno;
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use rustix::net::sockopt;
 use rustix::process::{Gid, Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
@@ -128,6 +128,45 @@ impl Platform for Linux {
             // If this fails, the sync writes the range.
             let _ = fadvise(file, offset, Some(len), Advice::DontNeed);
         }
+    }
+
+    #[allow(unsafe_code)] // rustix lacks this call.
+    fn write_back(&self, file: &File, offset: u64, len: u64) -> io::Result<()> {
+        let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+        // SAFETY: it takes only numbers, and the file is open.
+        if unsafe { libc::sync_file_range(file.as_raw_fd(), offset as i64, len as i64, flags) } == 0
+        {
+            return Ok(());
+        }
+        let error = io::Error::last_os_error();
+        match Errno::from_io_error(&error) {
+            // A sandbox may lack the call. The sync then writes the range.
+            Some(Errno::NOSYS | Errno::PERM | Errno::INVAL | Errno::OPNOTSUPP | Errno::INTR) => {
+                Ok(())
+            }
+            Some(_) | None => Err(error),
+        }
+    }
+
+    fn announce_read(&self, file: &File, offset: u64, len: u64) {
+        // One call reads at most the device's largest request or its read-ahead, and skips what is on its way.
+        const CALL_BYTES_MIN: usize = 128 << 10;
+        for done in (0..len).step_by(CALL_BYTES_MIN) {
+            // If this fails, the read fetches the range.
+            let _ = fadvise(
+                file,
+                offset + done,
+                NonZeroU64::new(len - done),
+                Advice::WillNeed,
+            );
+        }
+    }
+
+    /// A file system that cannot tell counts as uncached.
+    fn is_cached(&self, file: &File, offset: u64) -> bool {
+        let mut byte = [0];
+        let buffers = &mut [io::IoSliceMut::new(&mut byte)];
+        preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT).is_ok()
     }
 
     fn drop_cached(&self, path: &Path) {

@@ -31,6 +31,7 @@ impl Node {
         self.shards[ShardId::LOG].await_skipped();
         self.note_congesting(&batch);
         self.note_filling(&batch);
+        self.note_unsynced(&batch);
         self.note_floods(&batch);
         if self.stored_memory.backlogs.has_overfull() {
             self.count_backlog_entries(&batch);

@@ -112,6 +112,7 @@ mod timers;
 mod unapplied;
 mod undelivered;
 mod unqueued_sizes;
+mod unsynced_publishers;
 mod unsynced_records;
 mod waiting_room;
 mod workers;
@@ -400,6 +401,7 @@ impl Node {
         let shard = &mut self.shards[ShardId::LOG];
         shard.synced = shard.synced.max(index);
         shard.unsynced.synced(index);
+        self.paced.unsynced.synced(index);
     }
 
     /// The time has skipped ahead. No client could act meanwhile, so their time limits are extended.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use super::unsynced_publishers::UnsyncedPublishers;
 use crate::command_batch::{Command, CommandBatch, Destination};
 use crate::dispatch::LeadTarget;
 use crate::id::{Millis, QueueId, SessionId, ShardId};
@@ -22,7 +23,7 @@ pub enum PublisherPace {
         is_shared: bool,
     },
     /// The session has published to a queue whose consumers wait for the broker and have fallen behind, or to a
-    /// log that waits for free space or for a slow sync.
+    /// log that waits for free space, or it has more than its share of too many unsynced bytes.
     Held,
 }
 
@@ -51,8 +52,9 @@ pub(super) struct PacedSessions {
     congesting: IdMap<SessionId, QueueId>,
     /// Have flooded a target where floods are ahead; each with one of these targets.
     leading: IdMap<SessionId, LeadTarget>,
-    /// While the log waits for free space or a slow sync: the sessions that have published to it since.
+    /// While the log waits for free space: the sessions that have published to it since.
     filling: Option<BTreeSet<SessionId>>,
+    pub unsynced: UnsyncedPublishers,
 }
 
 impl Node {
@@ -63,7 +65,10 @@ impl Node {
             .filling
             .as_ref()
             .is_some_and(|it| it.contains(&session));
-        if is_filling || queue.is_some_and(|queue| self.is_congested(*queue)) {
+        if is_filling
+            || self.paced.unsynced.is_held(session)
+            || queue.is_some_and(|queue| self.is_congested(*queue))
+        {
             return PublisherPace::Held;
         }
         let lag = |shard: ShardId| &self.shards[shard].dispatch.lag;
@@ -84,6 +89,7 @@ impl Node {
         let paced = &self.paced;
         let known = paced.congesting.keys().chain(paced.leading.keys());
         let known = known.chain(paced.filling.iter().flatten());
+        let known = known.chain(paced.unsynced.sessions());
         let paces = known.map(|session| (*session, self.publisher_pace(*session, now)));
         let is_slowed = |pace| matches!(pace, PublisherPace::Ahead { .. } | PublisherPace::Held);
         let mut shards = self.shards.values();
@@ -105,7 +111,7 @@ impl Node {
             .is_some_and(|held| !held.is_empty())
     }
 
-    /// Notes the sessions that publish to a log which waits for free space or a slow sync.
+    /// Notes the sessions that publish to a log which waits for free space.
     pub(super) fn note_filling(&mut self, batch: &CommandBatch) {
         let Some(filling) = &mut self.paced.filling else {
             return;

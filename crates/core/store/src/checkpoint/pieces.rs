@@ -4,8 +4,10 @@ use std::io::{self, IoSlice};
 
 use super::{CheckpointDamage, CheckpointFile, HEADER_BYTES};
 use crate::disk::{DiskFile, write_at};
+use crate::disk_account::DiskAccount;
 use crate::format::NumberReader;
 use crate::ids::NodeId;
+use crate::write_slices::WriteSlices;
 
 const PIECE_BYTES: usize = 1 << 20;
 
@@ -23,18 +25,24 @@ impl CheckpointFile {
         file: &dyn DiskFile,
         node: NodeId,
         state: StateParts<'_>,
+        account: &DiskAccount,
     ) -> io::Result<usize> {
         let (body, mut digest) = (self.encode_body(), new_digest());
         digest.update(&body);
         let mut piece = [&[0; HEADER_BYTES][..], &body].concat();
         let (mut offset, mut state_bytes, mut written) = (0, 0, Ok(()));
+        let mut slices = WriteSlices::default();
+        let mut write = |piece: &[u8], offset| {
+            write_at(file, piece, offset)?;
+            slices.advance(file, offset + piece.len() as u64, account)
+        };
         state(&mut |part| {
             digest.update(part);
             state_bytes += part.len();
             for chunk in part.chunks(PIECE_BYTES) {
                 if piece.len() >= PIECE_BYTES {
                     if written.is_ok() {
-                        written = write_at(file, &piece, offset);
+                        written = write(&piece, offset);
                     }
                     offset += piece.len() as u64;
                     piece.clear();
@@ -47,8 +55,9 @@ impl CheckpointFile {
         if offset == 0 {
             let rest = IoSlice::new(&piece[HEADER_BYTES..]);
             file.write_vectored_at(&mut [IoSlice::new(&header), rest], 0)?;
+            slices.advance(file, piece.len() as u64, account)?;
         } else {
-            write_at(file, &piece, offset)?;
+            write(&piece, offset)?;
             write_at(file, &header, 0)?;
         }
         Ok(state_bytes)
@@ -146,7 +155,12 @@ mod tests {
             let mut state = b"0123456".repeat(length / 7 + 1);
             state.truncate(length);
             let parts = |out: &mut dyn FnMut(&[u8])| state.chunks(300_000).for_each(out);
-            let written = CheckpointFile::before_all().write_with(&disk, node, &parts);
+            let written = CheckpointFile::before_all().write_with(
+                &disk,
+                node,
+                &parts,
+                &DiskAccount::default(),
+            );
             assert_eq!(written.unwrap(), length);
             let file = disk.open(&name).unwrap();
             let bytes = read_all(&*file).unwrap();

@@ -23,9 +23,11 @@ impl RecordReader {
     pub fn entries(&self, wanted: EntryRange) -> Result<Vec<LogEntry>, LoadError> {
         let gone = || LoadError::no_entry(wanted.shard, wanted.from);
         let range = self.whole_range(wanted).ok_or_else(gone)?;
-        match self.read_entries(&range, wanted) {
-            Ok(entries) if entries.is_empty() => Err(gone()),
-            Ok(entries) => Ok(entries),
+        let mut entries = Vec::new();
+        match self.read_entries(&range, wanted, &mut entries) {
+            // The next read meets the error again, if it needs that entry.
+            _ if !entries.is_empty() => Ok(entries),
+            Ok(()) => Err(gone()),
             // A segment that is being deleted looks damaged.
             Err(_) if self.whole_range(wanted).is_none() => Err(gone()),
             Err(error) => Err(LoadError::Failed(error)),
@@ -42,7 +44,8 @@ impl RecordReader {
         &self,
         range: &SegmentRange,
         wanted: EntryRange,
-    ) -> Result<Vec<LogEntry>, StoreError> {
+        entries: &mut Vec<LogEntry>,
+    ) -> Result<(), StoreError> {
         let at = SegmentLocation {
             node: self.node,
             key: range.key,
@@ -52,7 +55,7 @@ impl RecordReader {
         let file = self.disk.open(&name);
         let file = file.map_err(StoreError::io(&name, "open"))?;
         let mut window = FileWindow::growing(file, name, POINT_BYTES as usize..=WINDOW_BYTES);
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut bytes = 0;
         let (mut offset, mut next) = (range.point(wanted.from), wanted.from);
         while offset < range.end && next <= wanted.to.min(range.last) {
             let header = at.header(&mut window, offset);
@@ -67,6 +70,6 @@ impl RecordReader {
             }
             offset += u64::from(header.length);
         }
-        Ok(entries)
+        Ok(())
     }
 }

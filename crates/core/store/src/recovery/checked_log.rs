@@ -9,6 +9,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::format::SEGMENT_HEADER_BYTES;
 use crate::ids::{EntryStamp, NodeId, SegmentKey};
+use crate::known_damage::KnownDamage;
 use crate::locked_disk::LockedDisk;
 use crate::log_entry::LogEntry;
 use crate::log_writer::NextSegment;
@@ -100,6 +101,11 @@ impl CheckedLog {
 
     pub fn cut_end(&self) -> Option<&CutEnd> {
         self.found.as_ref()?.scan.cut_end.as_ref()
+    }
+
+    /// What the start has passed over, for a member.
+    pub fn passed_damage(&self) -> &[KnownDamage] {
+        self.found.as_ref().map_or(&[], |it| &it.scan.passed.known)
     }
 
     /// The notes about damage that the state does not depend on.

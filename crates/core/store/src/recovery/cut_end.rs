@@ -8,7 +8,7 @@
 use std::fmt;
 
 use super::LogScan;
-use crate::error::StoreError;
+use crate::error::{REMEDY_LOG, StoreError};
 use crate::file_window::{FileWindow, SegmentLocation};
 use crate::format::{LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc};
 use crate::ids::{LogShard, SegmentKey};
@@ -59,6 +59,22 @@ impl LogScan {
             offset: segment.map_or(0, |segment| segment.end),
             last,
         })
+    }
+
+    /// Fails if the cut end may have had a vital entry.
+    pub(super) fn check_vital_entry(&self) -> Result<(), StoreError> {
+        let found = self.ends[sync_record::SHARD.number() as usize].index;
+        let is_lost = !self.is_member && self.recorded.is_some_and(|it| it.vital > found);
+        match self.cut_end.as_ref().filter(|_| is_lost) {
+            Some(cut) => Err(StoreError::Corrupt {
+                file: cut.file.clone(),
+                offset: cut.offset,
+                what: "the end of the log is lost, and has changed a user or a permission"
+                    .to_owned(),
+                remedy: REMEDY_LOG,
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Whether no interrupted write explains the invalid entry at `offset` of the last segment.

@@ -1,17 +1,19 @@
-//! Damage that the start of a single node passes over, because its state does not depend on it.
+//! Damage that a start passes over, because its state does not depend on it.
 //!
 //! That is damage to entries that the checkpoint contains, to records, and to the log's own headers, marks and seals.
-//! A reader that needs such a record finds the damage again. A member passes over nothing: it can copy intact data.
+//! A reader that needs such a record finds the damage again. A member knows of it from the start, as if it had just
+//! found it. If it refused instead, damage on each member would stop the cluster, although each message has a copy.
 //!
 //! Caveat: only shard 0 may have entries.
 
 use std::ops::Range;
 
 use super::LogScan;
-use crate::error::StoreError;
+use crate::error::{REMEDY_MEMBER, StoreError};
 use crate::file_window::{FileWindow, SegmentLocation};
 use crate::format::LogEntryKind;
 use crate::ids::{LogIndex, LogShard};
+use crate::known_damage::{DamagedPart, KnownDamage};
 use crate::record_reader::corrupt;
 use crate::recovery::WINDOW_BYTES;
 use crate::segment::{LogSegment, SeekTable};
@@ -30,6 +32,8 @@ pub(crate) struct PassedDamage {
     with_lost_records: Vec<LogIndex>,
     /// For the operator.
     pub notes: Vec<String>,
+    /// The first damage of each segment.
+    pub known: Vec<KnownDamage>,
 }
 
 impl PassedDamage {
@@ -47,6 +51,15 @@ impl PassedDamage {
         let cause = damage.cause();
         self.notes
             .push(format!("{cause}; the start does not depend on that part"));
+        let part = damage.segment().map(DamagedPart::Segment);
+        if let Some(part) = part.filter(|part| self.known.iter().all(|it| it.part != *part)) {
+            let remedy = REMEDY_MEMBER;
+            self.known.push(KnownDamage {
+                part,
+                cause,
+                remedy,
+            });
+        }
     }
 }
 
@@ -59,7 +72,7 @@ pub(super) struct OpenGap {
 impl LogScan {
     pub(super) fn may_pass_damage(&self) -> bool {
         let mut others = self.walked.iter().skip(1);
-        !self.is_member && self.passed.notes.len() < PLACES_MAX && others.all(Option::is_none)
+        self.passed.notes.len() < PLACES_MAX && others.all(Option::is_none)
     }
 
     /// Moves the end of `segment` past the invalid entry there, unless the state may depend on it.
@@ -73,7 +86,8 @@ impl LogScan {
     ) -> Result<bool, StoreError> {
         let (offset, position) = (segment.end, segment.end_position());
         let is_recorded = self.recorded.is_some_and(|it| it.position > position);
-        let is_torn = !is_synced && !is_recorded;
+        // A member cuts its damaged end off, and gets those entries from the leader.
+        let is_torn = !is_synced && (self.is_member || !is_recorded);
         if is_torn || !self.may_pass_damage() {
             return Ok(false);
         }
@@ -85,7 +99,15 @@ impl LogScan {
                     is_passed,
                 )
             }
-            Scanned::Gap(gap, what) => (what, self.pass_gap(at, segment, gap.end, what)),
+            Scanned::Gap(gap, what) => {
+                // A lost truncation would bring back what it has voided. Only the seal follows one.
+                let next = (gap.end < u64::MAX).then(|| at.header(window, gap.end).ok());
+                let has_next = next
+                    .flatten()
+                    .is_some_and(|(_, kind)| kind != LogEntryKind::Seal);
+                let may_pass = has_next || !self.is_member;
+                (what, may_pass && self.pass_gap(at, segment, gap.end, what))
+            }
         };
         let damage = corrupt(at, offset, what);
         if is_passed {
@@ -192,7 +214,11 @@ impl LogScan {
     }
 
     pub(super) fn may_rescan(&self, listed: &LogSegment) -> bool {
-        self.may_pass_damage() && listed.ranges.iter().all(|range| range.shard == SHARD)
+        // The entries of a member do not show which of them are voided.
+        let has_truncations = self.table.is_replicated && self.is_member;
+        !has_truncations
+            && self.may_pass_damage()
+            && listed.ranges.iter().all(|range| range.shard == SHARD)
     }
 
     /// A segment before the replay whose seal is damaged, with the index that its entries give.

@@ -29,6 +29,7 @@ pub struct CheckedStore {
     pub(super) member: Option<MemberFile>,
     pub(super) options: StoreOptions,
     pub(super) tail: TailCache,
+    pub(super) without_records: Vec<LogEntry>,
     pub(super) drive: StartDriver,
 }
 
@@ -63,6 +64,7 @@ impl CheckedStore {
             member: MemberFile::open(&*log.disk())?,
             log,
             tail: TailCache::new(options.tail_bytes_max, options.kept_tail_bytes_max),
+            without_records: Vec::new(),
             options,
             drive,
         })
@@ -117,6 +119,8 @@ impl CheckedStore {
     /// Adds a replayed entry to the cache, as if it had just been appended. One with damaged records is left out.
     pub fn cache(&mut self, entry: LogEntry) {
         if self.log.has_lost_records(&entry) {
+            self.without_records
+                .extend(self.member.as_ref().map(|_| entry));
             return;
         }
         self.tail.push(entry);

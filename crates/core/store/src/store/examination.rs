@@ -13,6 +13,7 @@ impl Store {
             disk: Arc::clone(&self.disk),
             node: self.node,
             table: Arc::clone(&self.table),
+            spares: Some(Arc::clone(&self.spares)),
         }
     }
 

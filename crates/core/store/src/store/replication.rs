@@ -35,7 +35,7 @@ impl Store {
         self.state(shard).end
     }
 
-    /// Has the log thread write the waiting lazy entries as soon as awaited ones.
+    /// Has the log thread sync the lazy entries as soon as awaited ones.
     pub fn sync_soon(&mut self) {
         if self.synced_write < self.last_write {
             self.queue.hurry();
@@ -190,5 +190,13 @@ impl Store {
     pub fn write_member(&mut self, record: MemberRecord) {
         let writer = self.member.as_mut();
         writer.expect("only a member votes").push(record);
+    }
+
+    /// An entry after the checkpoint whose records the start has found damaged. Its heads and facts can be applied,
+    /// but it must not be sent. It may be voided by now.
+    #[inline]
+    pub fn entry_without_records(&self, shard: LogShard, index: LogIndex) -> Option<&LogEntry> {
+        let mut entries = self.without_records.iter();
+        entries.find(|entry| (entry.shard(), entry.index()) == (shard, index))
     }
 }

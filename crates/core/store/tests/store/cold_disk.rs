@@ -1,10 +1,13 @@
-//! A simulated disk with a page cache and read-ahead, which counts what the device has to read.
+//! A simulated disk with a page cache and read-ahead, which counts what the device has to read. Its reads wait
+//! in one line, as on a cloud volume.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use store::{DataDirLock, Disk, DiskFile, ReadAhead, SimDisk};
+use store::{DataDirLock, Disk, DiskFile, DiskSpeed, ReadAhead, SimDisk};
 
 const PAGE_BYTES: u64 = 4096;
 /// A miss right after a cached page reads this many pages, as Linux does by default.
@@ -12,13 +15,37 @@ const READ_AHEAD_PAGES: u64 = 32;
 
 #[derive(Default)]
 pub struct DeviceReads {
-    pages: HashSet<(Arc<str>, u64)>,
+    /// With the time at which each arrives.
+    pages: HashMap<(Arc<str>, u64), Duration>,
     pub requests: u64,
+    /// For how long the requests have kept the device from others.
+    pub busy: Duration,
+    /// For how long the reader has waited.
+    pub now: Duration,
+    /// The longest that the request of another would have waited in the line.
+    pub longest_line: Duration,
+    free_at: Duration,
 }
 
 impl DeviceReads {
     pub fn bytes(&self) -> u64 {
         self.pages.len() as u64 * PAGE_BYTES
+    }
+
+    fn has(&self, name: &Arc<str>, page: u64) -> bool {
+        self.pages.contains_key(&(name.clone(), page))
+    }
+
+    fn request(&mut self, name: &Arc<str>, pages: Range<u64>) {
+        let missing = Vec::from_iter(pages.filter(|page| !self.has(name, *page)));
+        for run in missing.chunk_by(|a, b| a + 1 == *b) {
+            let time = DiskSpeed::CLOUD.time_of(run.len() as u64 * PAGE_BYTES);
+            (self.requests, self.busy) = (self.requests + 1, self.busy + time);
+            self.free_at = self.free_at.max(self.now) + time;
+            self.longest_line = self.longest_line.max(self.free_at - self.now);
+            let arrival = self.free_at + DiskSpeed::CLOUD.latency;
+            (self.pages).extend(run.iter().map(|page| ((name.clone(), *page), arrival)));
+        }
     }
 }
 
@@ -43,6 +70,10 @@ impl Disk for ColdDisk {
             read_ahead: Mutex::new(ReadAhead::On),
             reads: self.reads.clone(),
         }))
+    }
+
+    fn now(&self) -> Duration {
+        self.below.now()
     }
 
     fn create_dir(&self, name: &str) -> io::Result<()> {
@@ -89,18 +120,36 @@ impl DiskFile for ColdFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let read = self.below.read_at(buf, offset)?;
         let mut reads = self.reads.lock().unwrap();
-        let key = |page| (self.name.clone(), page);
-        let mut end = (offset + read as u64).div_ceil(PAGE_BYTES);
-        let is_cached = |page| reads.pages.contains(&key(page));
-        if let Some(miss) = (offset / PAGE_BYTES..end).find(|page| !is_cached(*page)) {
-            if *self.read_ahead.lock().unwrap() == ReadAhead::On && is_cached(miss.max(1) - 1) {
+        let wanted = offset / PAGE_BYTES..(offset + read as u64).div_ceil(PAGE_BYTES);
+        if let Some(miss) = wanted.clone().find(|page| !reads.has(&self.name, *page)) {
+            let is_sequential = reads.has(&self.name, miss.max(1) - 1);
+            let mut end = wanted.end;
+            if *self.read_ahead.lock().unwrap() == ReadAhead::On && is_sequential {
                 let pages = self.len()?.div_ceil(PAGE_BYTES);
                 end = end.max(miss + READ_AHEAD_PAGES).min(pages);
             }
-            reads.pages.extend((miss..end).map(key));
-            reads.requests += 1;
+            reads.request(&self.name, miss..end);
         }
+        let arrivals = wanted.map(|page| reads.pages[&(self.name.clone(), page)]);
+        reads.now = arrivals.fold(reads.now, Duration::max);
         Ok(read)
+    }
+
+    fn announce_read(&self, offset: u64, len: u64) {
+        let end = (offset + len).min(self.len().unwrap());
+        let pages = offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES);
+        self.reads.lock().unwrap().request(&self.name, pages);
+    }
+
+    fn is_cached(&self, offset: u64) -> bool {
+        self.reads
+            .lock()
+            .unwrap()
+            .has(&self.name, offset / PAGE_BYTES)
+    }
+
+    fn write_back(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.below.write_back(offset, len)
     }
 
     fn set_read_ahead(&self, read_ahead: ReadAhead) {

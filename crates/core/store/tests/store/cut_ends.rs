@@ -204,3 +204,28 @@ fn a_commit_has_one_sync() {
     // The entry, its sync, and the record.
     assert_eq!((disk.steps(), disk.syncs()), (before.0 + 3, before.1 + 1));
 }
+
+#[test]
+fn a_single_node_that_has_lost_a_vital_entry_does_not_start() {
+    for vital in [1, ENTRIES] {
+        let disk = SimDisk::new();
+        open(&disk).close().unwrap();
+        let mut life = TestStore::begin(&disk).unwrap();
+        for index in 1..=ENTRIES {
+            if index == vital {
+                life.store.mark_next_as_vital();
+            }
+            life.append(AppendDurability::Awaited);
+            life.step();
+        }
+        let cut = disk.crash(CrashLoss::Nothing);
+        let (name, bytes, offsets) = last_segment(&cut);
+        cut.put(&name, &bytes[..offsets[3]]);
+        let refusal = inspect(Arc::new(cut.clone())).unwrap().refusal;
+        let refusal = refusal.map(|it| it.to_string());
+        let opened = Store::open_manual(Arc::new(cut), options());
+        assert_eq!(opened.err().map(|it| it.to_string()), refusal);
+        let names_repair = refusal.map(|it| it.contains("--repair"));
+        assert_eq!(names_repair, (vital == ENTRIES).then_some(true));
+    }
+}

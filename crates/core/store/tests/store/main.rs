@@ -58,6 +58,7 @@ mod replay_pages;
 mod replication;
 mod reuse;
 mod scrub;
+mod slow_disk;
 mod spill;
 mod takeover;
 mod workload;

@@ -1,12 +1,13 @@
-//! Cold reads cost at most twice the wanted bytes, plus the heads of their entries and 12 KB for
-//! each record. Dense backlogs are still read in large requests.
+//! Cold reads take at most 1.5 times as much of the disk's time as the cheaper of "a request for each record" and
+//! "read everything". Scattered records are read side by side, and dense backlogs in large requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use store::{
-    AppendDurability, Completion, CrashLoss, EntryClass, EntryStamp, LogEntryBuilder, LogIndex,
-    LogTime, RecordId, Rng, ShardCheckpoint, Store, StoreOptions, Term,
+    AppendDurability, Completion, CrashLoss, DiskSpeed, EntryClass, EntryStamp, LogEntryBuilder,
+    LogIndex, LogTime, RecordId, Rng, ShardCheckpoint, Store, StoreOptions, Term,
 };
 
 use crate::cold_disk::{ColdDisk, DeviceReads};
@@ -138,15 +139,42 @@ impl ColdLog {
     }
 
     fn check(&self, reads: &DeviceReads, wanted: &[RecordId], case: &str) {
-        let own = wanted.iter().map(|id| 2 * self.records[id].0 + (12 << 10));
+        let time_of = |bytes| DiskSpeed::CLOUD.time_of(bytes);
+        let own = wanted.iter().map(|id| time_of(self.records[id].0));
+        // The heads lie apart from the records of a large entry.
         let entries = wanted.chunk_by(|a, b| a.index() == b.index());
         let heads = entries.map(|ids| self.records[&ids[0]].1);
-        let (read, bound) = (reads.bytes(), own.chain(heads).sum::<u64>());
-        let count = wanted.len();
+        let each = own.chain(heads.filter(|it| *it > 16).map(time_of));
+        let everything = self.records.values().map(|it| it.0 + 128).sum();
+        let cheaper = each.sum::<Duration>().min(time_of(everything));
+        // Each segment has a seek table.
+        let bound = cheaper * 3 / 2 + 6 * time_of(0);
+        let (busy, count) = (reads.busy, wanted.len());
         assert!(
-            read <= bound,
-            "{case}: {read} bytes for {count} records, over {bound}"
+            busy <= bound,
+            "{case}: {busy:?} for {count} records, over {bound:?}"
         );
+    }
+}
+
+#[test]
+fn a_drain_costs_little_more_than_the_cheaper_way_and_keeps_the_line_short() {
+    for (slots, record_bytes) in [(1, 2000), (200, 2000), (100, 8000)] {
+        let mut log = ColdLog::filled(&mut Rng(3), 16 << 20, slots, record_bytes);
+        for queues in [2, 5, 12, 20, 40, 100, 300] {
+            log.restart();
+            let case = format!("{queues} queues, {slots} slots, {record_bytes} bytes");
+            let wanted = Vec::from_iter(log.records.keys().copied().step_by(queues));
+            let reads = log.read(wanted.chunks(128));
+            log.check(&reads, &wanted, &case);
+            let line = reads.longest_line;
+            assert!(
+                line <= Duration::from_millis(8),
+                "{case}: {line:?} in front of a sync"
+            );
+            let is_parallel = reads.now <= reads.busy * 5 / 2;
+            assert!(is_parallel, "{case}: {:?} for {:?}", reads.now, reads.busy);
+        }
     }
 }
 

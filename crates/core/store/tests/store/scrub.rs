@@ -124,7 +124,11 @@ fn a_member_is_never_told_to_restore_or_repair() {
         disk.flip(name, 4096 + 105, 0);
     }
     let mut said = scrub(&mut store, SLICES);
+    // A start passes over that, but not over a missing segment.
     let closed = Arc::new(disk.crash(CrashLoss::Nothing));
+    segments(&disk, ".log")
+        .iter()
+        .for_each(|name| closed.remove(name).unwrap());
     let refusal = Store::open_manual(closed.clone(), options()).err().unwrap();
     let survey = inspect(closed).unwrap();
     let verified = survey.verify().filter_map(|step| step.damage);

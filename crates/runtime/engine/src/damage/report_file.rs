@@ -154,7 +154,8 @@ impl ReportChanges {
         // A disk that has no room for the bytes may have it for the report.
         let keep = |hole| keep_bytes(hole, &mut report, examiner);
         let kept = self.holes.iter().try_for_each(keep);
-        report.write(disk)?;
+        // Once the messages have left their queues, no start finds the loss again.
+        examiner.with_reserve(|| report.write(disk))?;
         let ranges = counted.newest(COUNTED_RANGES_MAX);
         if !ranges.is_empty() {
             damage_report::replace(disk, COUNTED, &serde_json::to_vec(&ranges)?)?;

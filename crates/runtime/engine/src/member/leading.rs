@@ -88,7 +88,6 @@ impl BrokerEngine {
             member.is_ending = false;
             member.has_work = true;
             self.unsynced.clear();
-            self.unsynced_bytes = 0;
             self.cease_lead();
             return Some(LeadChange::Ceased);
         }

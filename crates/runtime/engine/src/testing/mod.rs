@@ -3,5 +3,6 @@
 pub(super) mod branches;
 pub(super) mod event_loop;
 mod short_turns;
+mod slow_disk;
 mod slow_reads;
 mod start_memory;

@@ -41,7 +41,7 @@ fn id_of(server: &TestEventLoop, number: usize) -> QueueId {
     names.queue(&spec(number).name).unwrap().id
 }
 
-fn with_queues(disk: &SimDisk, count: usize) -> (TestEventLoop, Vec<Destination>) {
+pub(super) fn with_queues(disk: &SimDisk, count: usize) -> (TestEventLoop, Vec<Destination>) {
     let mut server = event_loop(start(disk), NOW);
     for number in 0..count {
         change(&mut server, TopologyChange::DeclareQueue(spec(number)));

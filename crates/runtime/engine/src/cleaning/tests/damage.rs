@@ -313,11 +313,16 @@ fn a_loss_is_reported_once_and_until_it_is_acknowledged() {
 }
 
 #[test]
-fn a_full_disk_delays_only_the_report() {
+fn a_full_disk_delays_only_the_damaged_bytes() {
     let (mut node, _, (partition, _)) = filled();
     node.flip(101);
     node.disk.set_capacity(Some(node.disk.used_bytes()));
     assert_eq!(node.pull(partition), all_but(0..MESSAGES, &[101]));
+    let after_kill = node.disk.crash(store::CrashLoss::Everything);
+    assert_eq!(
+        crate::damage_report::DamageReport::read(&after_kill).messages(),
+        2
+    );
     node.disk.set_capacity(None);
     node.advance_time(12);
     let node = node.crash();

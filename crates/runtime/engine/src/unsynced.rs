@@ -1,0 +1,100 @@
+//! The bytes in memory that wait for the disk, and their two limits.
+//!
+//! | above | what happens |
+//! |---|---|
+//! | what the disk writes in a short time, or a third of the setting | The heaviest publishers to the log are held. |
+//! | the setting | No client is read. |
+
+use std::collections::VecDeque;
+
+use broker::id::Index;
+use broker::shared_bytes::SharedBytes;
+
+use crate::BrokerEngine;
+
+/// Log entries that are not known to be synced, or in a member to be committed.
+pub(crate) struct UnsyncedEntries {
+    /// With their size in bytes.
+    entries: VecDeque<(Index, usize)>,
+    bytes: usize,
+    /// See [`BrokerEngine::set_unsynced_limit`].
+    bytes_max: usize,
+}
+
+impl Default for UnsyncedEntries {
+    fn default() -> UnsyncedEntries {
+        UnsyncedEntries {
+            entries: VecDeque::new(),
+            bytes: 0,
+            bytes_max: usize::MAX,
+        }
+    }
+}
+
+impl UnsyncedEntries {
+    pub fn push(&mut self, index: Index, bytes: usize) {
+        self.entries.push_back((index, bytes));
+        self.bytes += bytes;
+    }
+
+    pub fn clear(&mut self) {
+        self.entries.clear();
+        self.bytes = 0;
+    }
+}
+
+impl BrokerEngine {
+    pub(crate) fn synced(&mut self, index: Index) {
+        self.node.synced(index);
+        let unsynced = &mut self.unsynced;
+        while let Some((_, bytes)) = unsynced.entries.pop_front_if(|it| it.0 <= index) {
+            unsynced.bytes -= bytes;
+        }
+        self.admit_publishers();
+    }
+
+    /// Call it whenever the bytes have changed.
+    #[inline]
+    pub(crate) fn admit_publishers(&mut self) {
+        let store = &mut self.records.store;
+        let bytes_max = store.admitted_bytes().min(self.unsynced.bytes_max / 3);
+        self.node.set_unsynced_bytes(self.unsynced.bytes, bytes_max);
+        if self.unsynced.bytes > bytes_max / 2 {
+            store.sync_soon();
+        }
+    }
+
+    /// Those of log entries and of spilled volatile messages.
+    pub fn unsynced_bytes(&self) -> usize {
+        self.unsynced.bytes + self.records.volatile.unwritten_bytes()
+    }
+
+    /// The caller reads from no client above this many [`BrokerEngine::unsynced_bytes`]. A small limit of memory
+    /// lowers it.
+    pub fn set_unsynced_limit(&mut self, bytes: usize) {
+        self.unsynced.bytes_max = bytes.min(self.buffer_limits().unsynced);
+    }
+
+    /// Whether more than the limit waits for the disk. The largest message does not count if it has more than half of
+    /// that: otherwise it would stop all clients until it is written.
+    #[inline]
+    pub fn is_disk_behind(&self) -> bool {
+        let bytes_max = self.unsynced.bytes_max;
+        let exempt = || {
+            let logged = self.unsynced.entries.iter().map(|(_, bytes)| *bytes);
+            let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);
+            if largest > SharedBytes::LARGE_BYTES.max(bytes_max / 2) {
+                largest
+            } else {
+                0
+            }
+        };
+        self.unsynced_bytes() > bytes_max
+            && self.unsynced_bytes().saturating_sub(exempt()) > bytes_max
+    }
+
+    /// Bytes in memory that grow by publishing and shrink by consuming or syncing.
+    pub fn held_bytes(&self) -> usize {
+        self.records.volatile.bytes() + self.unsynced.bytes
+    }
+}
