@@ -23,6 +23,7 @@ mod backlog;
 mod backup;
 mod bridges;
 mod bystander;
+mod cloud;
 mod cluster;
 mod cluster_layout;
 mod compare;
@@ -70,14 +71,15 @@ pub const USAGE: &str =
                          [amqp10] [mqtt] [stream] [rocketmq-features] [masters] [bridges] [memory] [backlog] [routing]
                          [operator] [instructions] [logins] [scale] [traces] [replay] [limit]
                          [lean] [latency] [replication] [failover] [machines] [space] [bystander] [elections]
-                         [backup] [peer --address IP:PORT --pid N [--name TEXT]]
+                         [backup] [cloud] [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--warmup-max N] [--starts N] [--troika FILE] [--baseline FILE] [--packaged FILE] [--scale X]";
 
 pub const HELP: &str =
     "bench   beside the real brokers with their clients or ours (lean), as a cluster, beside NATS (replication), with
         more machines, bridges, cores (scale), memory, the operator's jobs, beside a bare program (limit),
-        at fixed rates (latency): all of these if none is named; writes their tables and charts in docs.
+        at fixed rates (latency), on a simulated cloud volume (cloud): all of these if none is named;
+        writes their tables and charts in docs.
         Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
         printed, amqp-features, replay, routing, instructions, logins, space, backup (needs 16 GB of disk),
         bystander (a small client beside a big one) and elections (the same loads on three nodes)
@@ -94,7 +96,7 @@ pub const HELP: &str =
         --quick      5 s, 1 round, not steady: shows that it works; prints, leaves the documents alone
         --long       memory with 10 million messages, too
         --troika F   an existing release build instead of a new one
-        --baseline F for scale: also this earlier build
+        --baseline F for scale and cloud: also this earlier build
         --packaged F for amqp, openwire and rocketmq: also this binary of `cargo xtask dist`";
 
 /// What is to be measured.
@@ -116,6 +118,8 @@ pub enum BenchSubject {
     Lean,
     /// From the planned time of a message to its receipt, at fixed rates.
     Latency,
+    /// Everyday loads on a simulated cloud volume.
+    Cloud,
     Cluster,
     /// Three nodes beside one, and beside NATS.
     Replication,
@@ -155,7 +159,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 32] = [
+    const ALL: [BenchSubject; 33] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Amqp10,
@@ -167,6 +171,7 @@ impl BenchSubject {
         BenchSubject::RocketmqFeatures,
         BenchSubject::Lean,
         BenchSubject::Latency,
+        BenchSubject::Cloud,
         BenchSubject::Cluster,
         BenchSubject::Replication,
         BenchSubject::Failover,
@@ -219,6 +224,7 @@ impl BenchSubject {
             BenchSubject::RocketmqFeatures => "rocketmq-features",
             BenchSubject::Lean => "lean",
             BenchSubject::Latency => "latency",
+            BenchSubject::Cloud => "cloud",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Replication => "replication",
             BenchSubject::Failover => "failover",
@@ -263,7 +269,7 @@ pub struct BenchPlan {
     /// The factor for the amounts in the bystander's scenes.
     pub scale: Option<f64>,
     pub troika: Option<PathBuf>,
-    /// The earlier build that [`BenchSubject::Scale`] compares with.
+    /// The earlier build that [`BenchSubject::Scale`] and [`BenchSubject::Cloud`] compare with.
     pub baseline: Option<PathBuf>,
     /// A second build, for the manual's tables.
     pub packaged: Option<PathBuf>,
@@ -398,8 +404,9 @@ impl BenchPlan {
                 return Err(format!("{flag} is not for these subjects\n{USAGE}"));
             }
         }
-        if plan.baseline.is_some() && !plan.subjects.contains(&BenchSubject::Scale) {
-            return Err(format!("--baseline is only for scale\n{USAGE}"));
+        let has_baseline = |it: &_| matches!(it, BenchSubject::Scale | BenchSubject::Cloud);
+        if plan.baseline.is_some() && !plan.subjects.iter().any(has_baseline) {
+            return Err(format!("--baseline is only for scale and cloud\n{USAGE}"));
         }
         let is_in_manual = |subject: &BenchSubject| report::is_in_manual(subject.name());
         if plan.packaged.is_some() && !plan.subjects.iter().any(is_in_manual) {
@@ -463,6 +470,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Lean => compare::run_lean(&plan)?,
             BenchSubject::Latency => latency::run(&plan)?,
+            BenchSubject::Cloud => cloud::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Replication => replication::run(&plan)?,
             BenchSubject::Failover => failover::run(&plan)?,

@@ -222,7 +222,8 @@ pub fn is_in_manual(section: &str) -> bool {
 
 /// The document that has a section.
 pub fn document(section: &str) -> PathBuf {
-    paths::docs().join(match is_in_manual(section) {
+    let is_cloud = section == BenchSubject::Cloud.name();
+    paths::docs().join(match is_in_manual(section) || is_cloud {
         true => "reference/benchmarks.md",
         false => "reference/measurements.md",
     })

@@ -60,6 +60,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
         BenchSubject::Lean
         | BenchSubject::Latency
+        | BenchSubject::Cloud
         | BenchSubject::Cluster
         | BenchSubject::Replication
         | BenchSubject::Failover
@@ -297,6 +298,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         ],
         BenchSubject::Lean
         | BenchSubject::Latency
+        | BenchSubject::Cloud
         | BenchSubject::Cluster
         | BenchSubject::Replication
         | BenchSubject::Failover

@@ -68,6 +68,27 @@ pub enum ComparedBroker {
 }
 
 impl ComparedBroker {
+    /// Where each start of it gets a directory.
+    pub fn runs_dir(self) -> PathBuf {
+        match self {
+            // RabbitMQ runs in its own root file system.
+            ComparedBroker::RabbitMq
+            | ComparedBroker::RabbitMqWithPlugins
+            | ComparedBroker::OldRabbitMq => self.rabbitmq_package().root().join("bench"),
+            ComparedBroker::Troika
+            | ComparedBroker::Given
+            | ComparedBroker::ActiveMq
+            | ComparedBroker::ActiveMqWithFeatures
+            | ComparedBroker::ActiveMqWithAmqp
+            | ComparedBroker::Artemis
+            | ComparedBroker::ActiveMqShipped
+            | ComparedBroker::ActiveMqDistribution
+            | ComparedBroker::RocketMq
+            | ComparedBroker::RocketMqWithProxy
+            | ComparedBroker::RocketMqPair => paths::runs().join("run"),
+        }
+    }
+
     /// With the version; those of the jars are in `xtask/java/pom.xml`.
     pub fn name(self) -> String {
         match self {
@@ -285,23 +306,7 @@ impl RunningBroker {
 
     /// Makes its directory, and starts nothing.
     fn new(broker: ComparedBroker, ports: BrokerPorts) -> Result<RunningBroker, String> {
-        let runs = match broker {
-            // RabbitMQ runs in its own root file system.
-            ComparedBroker::RabbitMq
-            | ComparedBroker::RabbitMqWithPlugins
-            | ComparedBroker::OldRabbitMq => broker.rabbitmq_package().root().join("bench"),
-            ComparedBroker::Troika
-            | ComparedBroker::Given
-            | ComparedBroker::ActiveMq
-            | ComparedBroker::ActiveMqWithFeatures
-            | ComparedBroker::ActiveMqWithAmqp
-            | ComparedBroker::Artemis
-            | ComparedBroker::ActiveMqShipped
-            | ComparedBroker::ActiveMqDistribution
-            | ComparedBroker::RocketMq
-            | ComparedBroker::RocketMqWithProxy
-            | ComparedBroker::RocketMqPair => paths::runs().join("run"),
-        };
+        let runs = broker.runs_dir();
         let dir = runs.join(format!("{}-{}", std::process::id(), ports.base));
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         Ok(RunningBroker {
