@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 
@@ -21,14 +21,14 @@ use crate::waiting;
 const MB: u64 = 1_000_000;
 
 /// A server on a disk of 100 MiB. The link `data` in the test's directory leads to its data.
-struct SmallDiskServer {
+pub struct SmallDiskServer {
     server: OperatorServer,
     ready: String,
 }
 
 impl SmallDiskServer {
     /// `prepare` is a command of the shell that fills the folder `disk`.
-    fn start(dir: &Path, prepare: &str) -> SmallDiskServer {
+    pub fn start(dir: &Path, prepare: &str) -> SmallDiskServer {
         fs::create_dir(dir.join("disk")).unwrap();
         let mut command = shell_with_own_mounts();
         command.arg(format!(
@@ -56,6 +56,18 @@ impl SmallDiskServer {
         let value = page.lines().find_map(|line| line.strip_prefix(series));
         value.expect(series).trim().parse().unwrap()
     }
+}
+
+/// Waits until a new server has its active segment and all spare ones. Then its free space stays the same.
+pub fn preallocated_segments(dir: &Path) -> Vec<PathBuf> {
+    let mut segments = Vec::new();
+    waiting::until("the spares", || {
+        let files = fs::read_dir(dir.join("data/log")).unwrap();
+        segments = files.map(|it| it.unwrap().path()).collect();
+        segments.retain(|file| fs::metadata(file).is_ok_and(|it| it.len() > MB));
+        segments.len() == 4
+    });
+    segments
 }
 
 fn status_in(dir: &Path, state: &str) -> Value {
@@ -246,13 +258,7 @@ fn a_log_without_space_waits_and_fails_the_readiness_probe() {
     };
     done(dir, "queue declare orders");
     done(dir, "send queue://orders --body before");
-    let log = dir.join("data/log");
-    let files = || fs::read_dir(&log).unwrap().map(|it| it.unwrap().path());
-    let has_size = |file: &Path| fs::metadata(file).is_ok_and(|it| it.len() > MB);
-    waiting::until("the spares", || {
-        files().filter(|it| has_size(it)).count() == 4
-    });
-    for file in files().filter(|it| has_size(it)) {
+    for file in preallocated_segments(dir) {
         let mut punch = Command::new("fallocate");
         let is_spare = file.to_string_lossy().contains("spare-");
         punch.args([

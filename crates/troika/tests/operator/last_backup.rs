@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use serde_json::Value;
 
+use crate::backup::without_scrub;
 use crate::control::{done, fails, json};
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, send, start};
@@ -21,6 +22,7 @@ fn only_a_complete_backup_counts_and_a_restart_keeps_its_time() {
         let value = lines.find_map(|it| it.strip_prefix("troika_last_backup_timestamp_seconds "));
         value.unwrap().parse::<u64>().unwrap()
     };
+    without_scrub(dir);
     let (mut server, api) = start(dir);
     done(dir, "queue declare orders");
     done(dir, "send queue://orders --body needle");

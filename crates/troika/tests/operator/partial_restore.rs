@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::control::{bench, done, fails, fields, json, troika};
+use crate::disk::{SmallDiskServer, preallocated_segments};
 use crate::http;
+use crate::machine::may_mount;
 use crate::member_backup::{BackedUpMember, start_all};
 use crate::memory::amqp_client::MemoryAmqpClient;
 use crate::released_members::{self, ask, check_jobs_and_subscription, holds, row, rows};
@@ -291,18 +293,20 @@ fn a_copy_neither_expires_nor_dead_letters() {
 
 #[test]
 fn a_restore_raises_no_disk_alarm() {
-    // The other tests change the free space of the usual folder all the time.
-    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
-    let dir = dir.unwrap();
+    if !may_mount("partial_restore::a_restore_raises_no_disk_alarm") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let mut server = OperatorServer::start(dir, "log", &[]);
-    server.ready();
+    let _server = SmallDiskServer::start(dir, "true");
     done(dir, "queue declare orders");
     send(dir, "orders", "1 2");
     done(dir, "backup copy");
     done(dir, "queue purge orders");
-    let free = store::Disk::free_bytes(&store::FileDisk::new(dir)).unwrap();
-    let limit = free - engine::sizes::preallocated_bytes(dir) / 2;
+    preallocated_segments(dir);
+    let data = dir.join("data");
+    let free = store::Disk::free_bytes(&store::FileDisk::new(&data)).unwrap();
+    let limit = free - engine::sizes::preallocated_bytes(&data) / 2;
     done(dir, &format!("rabbitmqctl set_disk_free_limit {limit}"));
     let error = fails(dir, &format!("{RESTORE} --as new"), 1);
     says(

@@ -42,9 +42,15 @@ pub fn numbers(dir: &Path) -> Vec<u64> {
     payloads.map(|payload| payload.parse().unwrap()).collect()
 }
 
+/// On a busy machine, the background check could find damage before the backup that a test expects to meet it.
+pub fn without_scrub(dir: &Path) {
+    fs::write(dir.join("troika.toml"), "scrub.bytes_per_second = 0").unwrap();
+}
+
 /// Starts a server, and sends these numbers to the queue `orders`.
 fn server_with(dir: &Path, numbers: RangeInclusive<u64>) -> OperatorServer {
     fs::create_dir_all(dir).unwrap();
+    without_scrub(dir);
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     done(dir, "queue declare orders");
