@@ -22,7 +22,7 @@ pub fn unpack(mut data: &[u8]) -> Result<(Files, Option<Manifest>), ArchiveError
     let mut free_bytes = FILE_BYTES_MAX;
     let manifest = read_archive(&mut data, &mut |part| {
         match part {
-            ArchivePart::Size(_) => {}
+            ArchivePart::Size(_) | ArchivePart::Manifest(_) => {}
             ArchivePart::File { name, bytes } => {
                 let within = name.strip_prefix("log/").unwrap_or(name);
                 assert!(!within.is_empty() && !within.contains('/') && !within.starts_with('.'));

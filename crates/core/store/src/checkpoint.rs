@@ -27,6 +27,7 @@
 //! keeps it: its ranges may be shorter than those in the seals, and releases without clusters must
 //! refuse it.
 
+mod correction;
 mod pieces;
 
 use std::io::{self, IoSlice};

@@ -27,7 +27,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::file_window::{FileWindow, SegmentLocation};
 use crate::format::LogEntryKind;
-use crate::ids::{EntryStamp, LogIndex, LogTime, NodeId, PageFileSlot, Term};
+use crate::ids::{EntryStamp, LogIndex, LogTime, NodeId, PageFileSlot, SegmentKey, Term};
 use crate::log_entry::RecordHeads;
 use crate::page_file::PageFile;
 use crate::recovery::WINDOW_BYTES;
@@ -46,8 +46,9 @@ pub struct Salvage {
     /// Unreadable blocks are zeros here.
     disk: Arc<ReadableDisk>,
     node: NodeId,
-    /// The newest valid one.
+    /// The newest valid one, or else the newest that could be corrected.
     checkpoint: Option<CheckpointFile>,
+    is_checkpoint_corrected: bool,
     next_sequence: u64,
     /// The segments that exist, with the entries that were found and not voided.
     table: SegmentTable,
@@ -137,6 +138,26 @@ impl Salvage {
             row.map_or_else(EntryStamp::default, |row| row.stamp()),
             checkpoint.map_or(0, |it| it.replay_from),
         )
+    }
+
+    /// Whether the checkpoint had a wrong bit.
+    pub fn is_checkpoint_corrected(&self) -> bool {
+        self.is_checkpoint_corrected
+    }
+
+    /// Whether no checkpoint is left, although the files show that the log had one.
+    pub fn has_lost_checkpoint(&self) -> bool {
+        let keys = self.table.segments.iter().map(|segment| segment.key);
+        let is_whole = (1..)
+            .zip(keys)
+            .all(|(number, key)| key == SegmentKey::uncompacted(number));
+        self.checkpoint.is_none() && (self.next_sequence > 1 || !is_whole)
+    }
+
+    /// Takes the next index for a change that the owner makes in its state. Only the new checkpoints contain it.
+    pub fn take_index(&mut self) -> EntryStamp {
+        self.last.index = self.last.index.next();
+        self.last
     }
 
     pub fn damage(&self) -> &[DamagedFile] {

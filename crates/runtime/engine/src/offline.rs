@@ -20,7 +20,7 @@ use store::{
 use crate::damage::counted_records;
 use crate::{EngineError, EngineSettings, SHARD, restore, to_store, upgrade};
 
-pub use crate::repair::{RepairPlan, RepairProgress, RepairReport, RepairStep};
+pub use crate::repair::{RepairPlan, RepairProgress, RepairReport, RepairStep, RepairSubject};
 pub use store::SegmentState;
 
 /// The file with the index pages.
@@ -284,6 +284,7 @@ fn contents(node: &Node, replayed: u64, damaged: &BTreeSet<PageFileSlot>) -> Dat
 /// Plans the repair of a data directory that no server uses.
 pub fn plan_repair(
     path: &Path,
+    subject: RepairSubject,
     progress: &mut RepairProgress<'_>,
 ) -> Result<RepairPlan, EngineError> {
     let no_data = || EngineError::NoDataDirectory { path: path.into() };
@@ -291,14 +292,14 @@ pub fn plan_repair(
     if !path.is_dir() {
         return Err(no_data());
     }
-    let plan = RepairPlan::new(Arc::new(FileDisk::for_owner(path)), progress);
+    let plan = RepairPlan::new(Arc::new(FileDisk::for_owner(path)), subject, progress);
     plan.map_err(|error| error.within(path))?
         .ok_or_else(no_data)
 }
 
 /// Repairs a data directory without a question, if it has damage.
 pub fn repair(path: &Path) -> Result<RepairReport, EngineError> {
-    let plan = plan_repair(path, &mut |_, _, _| {})?;
+    let plan = plan_repair(path, RepairSubject::Original, &mut |_, _, _| {})?;
     if !plan.has_damage() {
         return Ok(RepairReport::default());
     }

@@ -5,6 +5,7 @@
 //! log, and the removal of messages whose records are lost. [`store::Salvage`] then replaces the files in one commit,
 //! which includes the [report](crate::damage_report).
 
+mod default_users;
 mod losses;
 #[cfg(test)]
 mod property;
@@ -27,7 +28,22 @@ use store::{
 
 use crate::damage::counted_records;
 use crate::damage_report::DamageReport;
-use crate::{EngineError, SHARD, UpgradeError, from_store, to_store, upgrade};
+use crate::restore::RestoredNode;
+use crate::{EngineError, SHARD, UpgradeError, from_store, node_config, to_store, upgrade};
+
+/// In a larger state, other damage passes for one wrong bit more often than once in 4,000 times.
+const SURELY_CORRECTED_BYTES_MAX: usize = 128 << 10;
+
+/// The kind of directory that is repaired.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RepairSubject {
+    /// That of a server. A member's is refused.
+    Original,
+    /// A salvaged copy. That of a member becomes a single node with all entries that are left.
+    Copy,
+    /// A salvaged copy that may lack its last files, and with them its checkpoint.
+    CutCopy,
+}
 
 /// What a repair is doing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -84,6 +100,7 @@ impl RepairPlan {
     /// `None`: no server has run there. An error is damage that this cannot repair.
     pub fn new(
         disk: Arc<dyn Disk>,
+        subject: RepairSubject,
         progress: &mut RepairProgress<'_>,
     ) -> Result<Option<RepairPlan>, EngineError> {
         let disk = HeldDisk {
@@ -94,24 +111,45 @@ impl RepairPlan {
             return Err(EngineError::RepairOnMember);
         }
         let surveying = &mut |done, total| progress(RepairStep::Survey, done, total);
-        let Some(mut salvage) = Salvage::survey(disk.disk.clone(), surveying)? else {
+        let can_decode =
+            &|state: &[u8]| RestoredNode::from_state(node_config(), Some(state.to_vec())).is_ok();
+        let Some(mut salvage) = Salvage::survey(disk.disk.clone(), can_decode, surveying)? else {
             return Ok(None);
         };
         let state = salvage.take_state();
         if state.as_deref().is_some_and(upgrade::is_old_state) {
             return Err(UpgradeError::DamagedPages.into());
         }
+        let state_bytes = state.as_ref().map(Vec::len);
         let replaying = &mut |done, total| progress(RepairStep::Replay, done, total);
         let (mut node, replayed) = replay::replay(&salvage, state, replaying)?;
+        if replayed.has_members && subject == RepairSubject::Original {
+            return Err(EngineError::RepairOnMember);
+        }
         let pages = rebuild_pages(&salvage, &mut node, progress)?;
         // A running server counts some messages before they leave their queues.
         let counted = counted_records(&*disk.disk);
         let known = drop_lost(&salvage, &mut node, &|id| counted.contains(id));
         let dropped = drop_lost(&salvage, &mut node, &|_| true);
-        let report = RepairReport {
+        let lacks_history = replayed.lost_facts.is_some() || node.applied() == Index(0);
+        let has_lost_users = replayed.has_lost_start
+            || (salvage.has_lost_checkpoint() && lacks_history)
+            || (state_bytes.is_none() && subject == RepairSubject::CutCopy);
+        if has_lost_users {
+            default_users::delete(&mut salvage, &mut node)?;
+        }
+        let mut report = RepairReport {
             reported_before: known.values().sum(),
             ..losses::report(&salvage, node.topology(), &replayed, pages, &dropped)
         };
+        if has_lost_users {
+            report.losses.note(default_users::NOTE.into());
+        }
+        if salvage.is_checkpoint_corrected() && state_bytes > Some(SURELY_CORRECTED_BYTES_MAX) {
+            let note = "one bit of the checkpoint was corrected; in so large a file, other damage \
+                can look the same, so check users, permissions and queues";
+            report.losses.note(note.into());
+        }
         Ok(Some(RepairPlan {
             disk,
             salvage,

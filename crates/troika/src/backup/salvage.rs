@@ -6,13 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::earlier_dialect;
-use engine::backup::Index;
 use engine::damage_report::DamageReport;
-use engine::offline::OfflineDataDir;
+use engine::offline::RepairSubject;
 use store::{BackupFile, BackupFileReader, Disk, FileDisk, ReadOnlyDisk, ReadableDisk, StoreError};
-use troika::backup_format::{ArchiveError, ArchivePart, FileSum, LogEnd, Manifest, read_archive};
+use troika::backup_format::{ArchiveError, ArchivePart, FileSum, Manifest, read_archive};
 
-use super::check::leave_cluster;
 use super::create::Backup;
 use super::directory_writer::{DirectoryWriter, Reserve};
 use super::error::{BackupError, io_error, store_error};
@@ -43,22 +41,30 @@ impl DamagedSource {
         };
         let fault = match self {
             DamagedSource::Archive(mut input) => {
+                let mut sums: Vec<(String, FileSum)> = Vec::new();
                 let read = read_archive(&mut input, &mut |part| match part {
                     ArchivePart::Size(bytes) => writer.check_space(bytes),
-                    ArchivePart::File { name, bytes } => writer.begin_file(name, bytes),
+                    ArchivePart::File { name, bytes } => {
+                        sums.push((name.to_owned(), FileSum::default()));
+                        writer.begin_file(name, bytes)
+                    }
                     ArchivePart::Chunk(chunk) => {
                         count(chunk.len() as u64);
+                        sums.last_mut().expect("a file has begun").1.add(chunk);
                         writer.write(chunk)
+                    }
+                    ArchivePart::Manifest(found) => {
+                        manifest = Some(found.clone());
+                        Ok(())
                     }
                 });
                 match read {
-                    Err(BackupError::Archive(fault)) if is_damage(&fault) => {
-                        Some(fault.to_string())
-                    }
-                    read => {
-                        manifest = read?;
-                        None
-                    }
+                    Ok(_) => None,
+                    Err(BackupError::Archive(fault)) if is_damage(&fault) => match &manifest {
+                        Some(manifest) => changed_end(manifest, &sums.into_iter().collect()),
+                        None => Some(fault.to_string()),
+                    },
+                    Err(error) => return Err(error),
                 }
             }
             DamagedSource::Directory(path) => {
@@ -80,16 +86,12 @@ impl DamagedSource {
             }
         };
         writer.finish(|| Ok(()))?;
-        let member_end = match manifest.as_ref().map(|it| it.end) {
-            Some(LogEnd::Member(index)) => Some(Index(index)),
-            Some(LogEnd::Sealed | LogEnd::Open) => None,
-            // If the log cannot be read, the repair finds out whether it is a member's.
-            None => OfflineDataDir::open(dir)
-                .and_then(|it| it.member_end())
-                .unwrap_or_default(),
+        let subject = if manifest.is_none() && fault.is_some() {
+            RepairSubject::CutCopy
+        } else {
+            RepairSubject::Copy
         };
-        member_end.map_or(Ok(()), |end| leave_cluster(dir, end))?;
-        repair(dir, fault, progress)?;
+        repair(dir, subject, fault, progress)?;
         Ok(Unpacked::new(bytes, manifest))
     }
 }
@@ -133,7 +135,8 @@ impl Backup<'_> {
         // Fails if the server has ended the backup meanwhile.
         held.release(held.files.len())?;
         writer.finish(|| Ok(()))?;
-        repair(target, fault.map(|fault| fault.cause()), self.progress)?;
+        let fault = fault.map(|fault| fault.cause());
+        repair(target, RepairSubject::Copy, fault, self.progress)?;
         Ok(bytes)
     }
 }
@@ -172,13 +175,13 @@ fn copy_readable(
 }
 
 /// `fault` is a reason to think that the log lacks its end.
-fn repair(dir: &Path, fault: Option<String>, progress: &Progress) -> Result<(), BackupError> {
+fn repair(dir: &Path, subject: RepairSubject, fault: Option<String>, progress: &Progress) -> Result<(), BackupError> {
     let warning = fault.map(|fault| {
         format!(
             "the copy may lack the newest messages and changes, also of users and permissions: {fault}"
         )
     });
-    salvage_copy(dir, warning, progress).map_err(|damage| BackupError::Salvage {
+    salvage_copy(dir, subject, warning, progress).map_err(|damage| BackupError::Salvage {
         path: dir.into(),
         damage,
     })

@@ -112,6 +112,7 @@ impl Source {
                 progress.add(chunk.len() as u64);
                 writer.write(chunk)
             }
+            ArchivePart::Manifest(_) => Ok(()),
         };
         let manifest = match self {
             Source::Archive(mut input) => read_archive(&mut input, &mut take)?,

@@ -49,6 +49,8 @@ pub enum ArchivePart<'a> {
     File { name: &'a str, bytes: u64 },
     /// The next bytes of that file.
     Chunk(&'a [u8]),
+    /// The files are compared with it only at the end.
+    Manifest(&'a Manifest),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -149,7 +151,7 @@ pub fn read_archive<E: From<ArchiveError>>(
         match name {
             None => {}
             Some(SIZE) => take(ArchivePart::Size(contents.note_size(&text)?))?,
-            Some(MANIFEST) => contents.note_manifest(&text)?,
+            Some(MANIFEST) => take(ArchivePart::Manifest(contents.note_manifest(&text)?))?,
             Some(name) => drop(contents.files.insert(name.to_owned(), sum)),
         }
     }
@@ -247,9 +249,8 @@ impl Contents {
         self.size.ok_or_else(changed)
     }
 
-    fn note_manifest(&mut self, text: &[u8]) -> Result<(), ArchiveError> {
-        self.manifest = Some(Manifest::decode(text)?);
-        Ok(())
+    fn note_manifest(&mut self, text: &[u8]) -> Result<&Manifest, ArchiveError> {
+        Ok(self.manifest.insert(Manifest::decode(text)?))
     }
 
     fn finish(self) -> Result<Option<Manifest>, ArchiveError> {

@@ -14,7 +14,8 @@ pub fn consequences(fault: &EngineError, directory: &OfflineDataDir) -> String {
     match has_no_valid_checkpoint(directory) {
         true => format!(
             "{consequences}. No checkpoint is valid, so everything that the log cannot replay from its \
-             first segment is lost, too, with the names of queues and topics"
+             first segment is lost, too, with the names of queues and topics, unless the repair can \
+             correct one"
         ),
         false => consequences.to_owned(),
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use engine::offline::{self, RepairPlan, RepairReport, RepairStep};
+use engine::offline::{self, RepairPlan, RepairReport, RepairStep, RepairSubject};
 use engine::{EngineError, UpgradeError, copy_marks};
 use terminal::say::{complain, say};
 
@@ -19,7 +19,7 @@ pub enum Consent {
 /// Says what will be lost, and repairs the directory after the operator has agreed.
 pub fn repair(dir: &Path, consent: Consent) -> Result<(), String> {
     copy_marks::refuse_shared(dir).map_err(|error| error.to_string())?;
-    let plan = plan(dir, &Progress::start())?;
+    let plan = plan(dir, RepairSubject::Original, &Progress::start())?;
     say!("\n{}", preview(plan.report()).join("\n"));
     if consent == Consent::Ask && !confirm()? {
         return Err("nothing was changed".into());
@@ -42,10 +42,11 @@ pub fn repair(dir: &Path, consent: Consent) -> Result<(), String> {
 /// Repairs the damaged copy that a backup or a restore has made. Its report gets the `warning`, too.
 pub fn salvage_copy(
     dir: &Path,
+    subject: RepairSubject,
     warning: Option<String>,
     progress: &Progress,
 ) -> Result<(), String> {
-    let mut plan = plan(dir, progress)?;
+    let mut plan = plan(dir, subject, progress)?;
     if let Some(warning) = warning {
         plan.warn(warning);
     }
@@ -55,8 +56,8 @@ pub fn salvage_copy(
     Ok(())
 }
 
-fn plan(dir: &Path, progress: &Progress) -> Result<RepairPlan, String> {
-    offline::plan_repair(dir, &mut shown_by(progress)).map_err(|error| match error {
+fn plan(dir: &Path, subject: RepairSubject, progress: &Progress) -> Result<RepairPlan, String> {
+    offline::plan_repair(dir, subject, &mut shown_by(progress)).map_err(|error| match error {
         EngineError::RepairOnMember | EngineError::Upgrade(UpgradeError::DamagedPages) => {
             error.to_string()
         }

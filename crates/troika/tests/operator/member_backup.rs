@@ -131,6 +131,11 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
     assert_eq!(restored(&c.dir.join("alone")), confirmed);
     assert_eq!(last_backup(c), completed, "that one does not count");
 
+    // A salvage makes a single node, too.
+    let single = tempfile::tempdir_in(root).unwrap();
+    done(single.path(), "restore ../c/copy.tar --salvage");
+    assert_eq!(restored(&single.path().join("data")), confirmed);
+
     // The directory of a stopped member can be restored, too.
     c.server = None;
     assert_eq!(restored(&c.dir.join("data")), confirmed);

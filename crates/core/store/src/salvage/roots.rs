@@ -14,9 +14,10 @@ use crate::segment::SegmentTable;
 
 impl Salvage {
     /// Reads the whole directory. It changes nothing, but first completes a salvage that was committed.
-    /// `None`: no server has run there.
+    /// `None`: no server has run there. A corrected checkpoint counts only if the owner `can_decode` its state.
     pub fn survey(
         disk: Arc<dyn Disk>,
+        can_decode: &dyn Fn(&[u8]) -> bool,
         progress: &mut SalvageProgress<'_>,
     ) -> Result<Option<Salvage>, StoreError> {
         rewrite::finish(&*disk)?;
@@ -36,6 +37,7 @@ impl Salvage {
             disk,
             node,
             checkpoint: None,
+            is_checkpoint_corrected: false,
             next_sequence: 1,
             table: SegmentTable::default(),
             next_segment: (1, 0),
@@ -48,7 +50,7 @@ impl Salvage {
             damage: Vec::new(),
         };
         salvage.note_errors(damage);
-        salvage.read_checkpoints(&names)?;
+        salvage.read_checkpoints(&names, can_decode)?;
         salvage.read_pages()?;
         salvage.survey_log(&files, progress)?;
         for file in salvage.disk.failed_files() {
@@ -66,12 +68,17 @@ impl Salvage {
     }
 
     /// Only the two newest count, as at a start.
-    fn read_checkpoints(&mut self, names: &[String]) -> Result<(), StoreError> {
+    fn read_checkpoints(
+        &mut self,
+        names: &[String],
+        can_decode: &dyn Fn(&[u8]) -> bool,
+    ) -> Result<(), StoreError> {
         let sequences = names.iter().map(|name| CheckpointFile::sequence_of(name));
         let mut sequences: Vec<u64> = sequences.flatten().collect();
         sequences.sort_unstable_by(|a, b| b.cmp(a));
         self.next_sequence = sequences.first().map_or(1, |newest| newest + 1);
-        for sequence in sequences.into_iter().take(2) {
+        sequences.truncate(2);
+        for &sequence in &sequences {
             let usage = match self.checkpoint {
                 None => StateUse::Keep,
                 Some(_) => StateUse::Verify,
@@ -79,6 +86,13 @@ impl Salvage {
             match CheckpointFile::read_for(usage, &*self.disk, self.node, sequence)? {
                 Ok(checkpoint) => _ = self.checkpoint.get_or_insert(checkpoint),
                 Err(damage) => self.note_errors([damage]),
+            }
+        }
+        for sequence in sequences {
+            if self.checkpoint.is_none() {
+                let corrected = CheckpointFile::read_corrected(&*self.disk, self.node, sequence)?;
+                self.checkpoint = corrected.filter(|it| can_decode(&it.state));
+                self.is_checkpoint_corrected = self.checkpoint.is_some();
             }
         }
         Ok(())

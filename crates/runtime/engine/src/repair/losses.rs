@@ -125,14 +125,6 @@ fn note_replay(losses: &mut DamageReport, topology: &Topology, replayed: &Replay
             "queues, exchanges, bindings and policies are as if they had not been changed {span}"
         ));
     }
-    if replayed.has_lost_start {
-        losses.note(
-            "STORED USERS MAY BE LOST with the start of the log: if none is left, the server starts with \
-             the users of its configuration, or with the default users of a new installation and their \
-             well-known passwords, even if they were deleted"
-                .into(),
-        );
-    }
     note_outcome(losses, &replayed.outcome);
 }
 

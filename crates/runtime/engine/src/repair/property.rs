@@ -13,14 +13,15 @@ use broker::id::NamespaceId;
 use broker::node::LOST_AND_FOUND;
 use store::{CrashLoss, Rng, SimDisk};
 
-use super::{RepairPlan, RepairReport};
+use super::{RepairPlan, RepairReport, RepairSubject};
 use crate::EngineError;
 use crate::damage_report::DamageReport;
 use harm::{Harm, HarmKind};
 use history::{Contents, DELAYED, DELETED_USER, History, RANKED, SimNode, UNREAD, marker};
 
 fn plan(disk: &SimDisk) -> Result<RepairPlan, EngineError> {
-    let plan = RepairPlan::new(Arc::new(disk.clone()), &mut |_, _, _| {})?;
+    let subject = RepairSubject::Original;
+    let plan = RepairPlan::new(Arc::new(disk.clone()), subject, &mut |_, _, _| {})?;
     Ok(plan.expect("a server has run there"))
 }
 
@@ -299,21 +300,35 @@ fn a_repair_does_not_count_again_what_the_server_has_set_aside() {
     assert_eq!(DamageReport::read(&disk).queues, served.report.queues);
 }
 
+/// Changes these bits of one byte in each checkpoint, and repairs the directory.
+fn served_with_checkpoints_changed(history: &History, bits: u8) -> Served {
+    let disk = history.disk.crash(CrashLoss::Nothing);
+    let names = disk.names();
+    for name in names.iter().filter(|it| it.starts_with("checkpoint-")) {
+        let mut bytes = disk.bytes(name).unwrap();
+        bytes[200] ^= bits;
+        disk.put(name, &bytes);
+    }
+    assert!(SimNode::start(&disk, history.end).is_err());
+    repair(&disk);
+    let node = SimNode::start(&disk, history.end).unwrap();
+    assert!(node.topology().has_had_users());
+    Served::by(node, &disk)
+}
+
+#[test]
+fn one_wrong_bit_in_each_checkpoint_costs_nothing() {
+    let history = History::draw(0);
+    let served = served_with_checkpoints_changed(&history, 1);
+    assert!(served.report.is_empty(), "{:?}", served.report);
+    served.check(&history, &BTreeSet::new());
+}
+
 /// A backup has only one checkpoint.
 #[test]
 fn without_any_checkpoint_all_messages_are_found() {
     let history = History::draw(0);
-    let disk = history.disk.crash(CrashLoss::Nothing);
-    for name in disk
-        .names()
-        .iter()
-        .filter(|it| it.starts_with("checkpoint-"))
-    {
-        disk.flip(name, 200, 1);
-    }
-    assert!(SimNode::start(&disk, history.end).is_err());
-    repair(&disk);
-    let served = Served::by(SimNode::start(&disk, history.end).unwrap(), &disk);
+    let served = served_with_checkpoints_changed(&history, 3);
     assert!(
         served.says("STORED USERS MAY BE LOST"),
         "{:?}",

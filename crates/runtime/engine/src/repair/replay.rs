@@ -27,6 +27,8 @@ pub(super) struct ReplayLosses {
     pub lost_facts: Option<(Millis, Option<Millis>)>,
     /// No checkpoint is valid, and the first entry of the log is lost.
     pub has_lost_start: bool,
+    /// The log is that of a cluster's member.
+    pub has_members: bool,
     pub outcome: SalvageOutcome,
 }
 
@@ -34,7 +36,6 @@ struct LossyReplay {
     node: Node,
     /// `None` until the first gap.
     salvage: Option<SalvageReplay>,
-    has_members: bool,
     last: EntryStamp,
     /// No later entry begins before this log position.
     end: u64,
@@ -51,18 +52,17 @@ pub(super) fn replay(
     let mut replay = LossyReplay {
         node: restored.node,
         salvage: None,
-        has_members: restored.summary.has_members(),
         last,
         end,
-        losses: ReplayLosses::default(),
+        losses: ReplayLosses {
+            has_members: restored.summary.has_members(),
+            ..ReplayLosses::default()
+        },
     };
     // The entries that the checkpoint contains show where the first lost one can begin.
     salvage.entries(last.index, progress, &mut |entry| replay.apply(&entry))?;
     if let Some(lost) = salvage.lost_end() {
         replay.pass_lost_entries(lost.entries, lost.bytes, None);
-    }
-    if replay.has_members {
-        return Err(EngineError::RepairOnMember);
     }
     let (mut node, mut losses) = (replay.node, replay.losses);
     if let Some(salvage) = replay.salvage {
@@ -155,7 +155,7 @@ impl LossyReplay {
         let EntryStamp { index, term, time } = entry.stamp;
         let membership = Membership::of_entry(&builder.finish(index, SHARD, term, time));
         let membership = membership.map_err(|problem| ReplicaError::BadEntry { index, problem })?;
-        self.has_members = !membership.members.is_empty();
+        self.losses.has_members = !membership.members.is_empty();
         Ok(())
     }
 }

@@ -1,11 +1,13 @@
 //! `--salvage`, and `troika inspect --repair` after a kill.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use super::{flip, served, server_with, shell};
-use crate::control::{done, fails, warnings};
+use super::{flip, numbers, served, server_with, shell};
+use crate::control::{done, fails, json, warnings};
+use crate::released_members::rows;
+use crate::server::OperatorServer;
 
 const SEGMENT: &str = "log/0000000001.log";
 const ONE_LOST: &str = "messages of \"orders\" in virtual host \"/\": 1\n";
@@ -104,4 +106,79 @@ fn a_repair_names_the_user_whose_deletion_is_lost_before_it_asks() {
     let again = repair(dir, &[]).stdout;
     assert!(String::from_utf8_lossy(&again).contains("nothing needs to be repaired"));
     assert_eq!(served(dir), [1, 2, 3]);
+}
+
+/// Makes the backups `copy` and `a.tar`, in which only the checkpoint knows that `guest` is deleted.
+fn back_up_without_guest(dir: &Path) -> OperatorServer {
+    server_with(dir, 4710..=4710).process.end();
+    let mut server = server_with(dir, 4711..=4711);
+    done(dir, "user add billing --no-password");
+    done(dir, "user delete guest");
+    done(dir, "queue purge orders --text 4711");
+    server.process.end();
+    let server = server_with(dir, 4712..=4712);
+    done(dir, "backup copy");
+    shell(dir, "$0 backup - --data-dir data > a.tar");
+    server
+}
+
+/// The users and the numbers of a server in `dir`.
+fn users_and_numbers(dir: &Path) -> (Vec<String>, Vec<u64>) {
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    let users = json(dir, "list users");
+    let names = rows(&users).map(|user| user["name"].as_str().unwrap().to_owned());
+    (names.collect(), numbers(dir))
+}
+
+fn checkpoint_of(backup: &Path) -> PathBuf {
+    let mut files = fs::read_dir(backup).unwrap().map(|it| it.unwrap().path());
+    let found = files.find(|it| it.to_string_lossy().contains("/checkpoint-"));
+    found.unwrap()
+}
+
+#[test]
+fn one_wrong_bit_in_the_checkpoint_of_a_backup_costs_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = back_up_without_guest(dir);
+    flip(&checkpoint_of(&dir.join("copy")), b"billing");
+    flip(&dir.join("a.tar"), b"TroikaCp");
+    for source in ["copy", "a.tar"] {
+        let other = tempfile::tempdir_in(dir).unwrap();
+        let said = warnings(other.path(), &format!("restore ../{source} --salvage"));
+        assert!(said.contains("Nothing is lost"), "{said}");
+        let (users, numbers) = users_and_numbers(other.path());
+        assert_eq!(users, ["admin", "billing"]);
+        assert_eq!(numbers, [4710, 4712]);
+    }
+}
+
+#[test]
+fn a_lost_checkpoint_brings_back_no_default_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = back_up_without_guest(dir);
+    // The first segment has the creation of `guest`, and the second one its deletion.
+    fs::write(checkpoint_of(&dir.join("copy")), "").unwrap();
+    shell(
+        dir,
+        "cp -r copy middle && rm -f middle/log/*2.log && cp -r middle start && rm start/log/*1.log",
+    );
+    let archive = fs::read(dir.join("a.tar")).unwrap();
+    let first = archive.windows(4).position(|it| it == b"4710").unwrap();
+    fs::write(dir.join("cut.tar"), &archive[..first]).unwrap();
+    for source in ["middle", "start", "cut.tar"] {
+        let other = tempfile::tempdir_in(dir).unwrap();
+        let other = other.path();
+        let said = warnings(other, &format!("restore ../{source} --salvage"));
+        assert!(said.contains("\"admin\" are deleted"), "{source}: {said}");
+        for _ in 0..2 {
+            let mut server = OperatorServer::start(other, "log", &[]);
+            server.ready();
+            assert_eq!(rows(&json(other, "list users")).count(), 0, "{source}");
+            done(other, "queue declare new");
+            done(other, "send queue://new --body 1");
+        }
+    }
 }
