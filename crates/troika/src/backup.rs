@@ -24,6 +24,7 @@ mod source;
 
 use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use cli::ServerOptions;
@@ -37,6 +38,7 @@ use crate::hold;
 use create::{Backup, BackupSummary};
 use error::BackupError;
 use held::{HeldBackup, WithoutLeader};
+use listed_disk::ListedDisk;
 use progress::Progress;
 use restore::{Destination, PresentData};
 use source::{OpenSource, Source};
@@ -141,22 +143,32 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
     };
     let progress = Progress::start();
     let held = HeldBackup::begin(data_dir, without_leader)?;
-    if options.salvage && held.begun.end.is_some() {
+    let is_member = held.begun.end.is_some();
+    if options.salvage && is_member {
         let text = "--salvage is for a single node; in a cluster, back up an undamaged member";
         return Err(BackupError::Usage(text));
     }
+    let mut disk = ListedDisk::new(data_dir, &held.files);
+    if !is_member {
+        disk = disk.passing_damage();
+    }
     let backup = Backup {
+        disk: Arc::new(disk),
         salvages: options.salvage,
         data_dir,
         held: &held,
         alarm_bytes: alarm_bytes(options.config.as_deref()),
         progress: &progress,
     };
-    let mut summary = if is_stream {
-        backup.stream()?
+    let made = if is_stream {
+        backup.stream()
     } else {
-        backup.write_directory(&options.target, options.since.as_deref())?
+        backup.write_directory(&options.target, options.since.as_deref())
     };
+    let mut summary = made.map_err(|error| match error.damage() {
+        Some(damage) if is_member => BackupError::DamagedMember(damage),
+        Some(_) | None => error,
+    })?;
     if let Some(why) = &held.begun.incomplete {
         let warning = format!("{why}, so the backup may lack confirmed messages");
         summary.warnings.push(warning);

@@ -54,6 +54,13 @@ pub(super) fn answer(
             })?;
             answer(handle, BackupRequest::Extend { id }, emit)
         }
+        BackupRequest::Damaged { id, place } => {
+            tracing::warn!("a backup has failed because of damage");
+            ask(handle, move |engine, _| {
+                engine.contain_backup_damage(id, place)
+            })?;
+            Ok(json!({}))
+        }
         BackupRequest::Completed => crate::last_backup::record(handle).map(|()| json!({})),
         BackupRequest::End { id } => {
             ask(handle, move |engine, _| engine.end_backup(id))?;

@@ -398,6 +398,11 @@ pub enum BackupRequest {
         id: u64,
         files: usize,
     },
+    /// The file at this place of the list is damaged. A single node examines it, and writes a checkpoint.
+    Damaged {
+        id: u64,
+        place: usize,
+    },
     End {
         id: u64,
     },

@@ -14,8 +14,9 @@ use std::sync::Arc;
 use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::segment_files;
 use crate::disk::Disk;
-use crate::error::StoreError;
+use crate::error::{REMEDY_LOG, StoreError};
 use crate::ids::{PageFileSlot, SegmentKey};
+use crate::known_damage::DamagedPart;
 use crate::locked_disk::LockedDisk;
 use crate::page_file::PageFile;
 use crate::recovery::CheckedLog;
@@ -160,6 +161,25 @@ impl Store {
         if let Some(backup) = &mut kept.backup {
             backup.released = count.clamp(backup.released, backup.segments.len());
         }
+    }
+
+    /// The running backup has found damage in the file at this place of its list. If that is a segment, it becomes
+    /// [known damage](Store::known_damage).
+    pub fn note_backup_damage(&mut self, place: usize) {
+        let kept = self.kept.lock();
+        let kept = kept.expect("no holder of the checkpoints panics");
+        let backup = kept.backup.as_ref();
+        let Some(key) = backup.and_then(|it| it.segments.get(place).copied()) else {
+            return;
+        };
+        drop(kept);
+        let mut error = StoreError::Corrupt {
+            file: key.file(),
+            offset: 0,
+            what: "a backup cannot read all of it".to_owned(),
+            remedy: REMEDY_LOG,
+        };
+        self.note_damage(Some(DamagedPart::Segment(key)), &mut error);
     }
 
     /// The position of the log's end. It grows with the bytes that are written.

@@ -80,6 +80,16 @@ impl BrokerEngine {
         }
     }
 
+    /// The backup has found damage in the file at this place of its list. A single node sets aside what is lost, and
+    /// writes a checkpoint, so that the next backup does not depend on the damaged part.
+    pub fn contain_backup_damage(&mut self, id: u64, place: usize) {
+        if self.member.is_none() && self.backup.as_ref().is_some_and(|backup| backup.id == id) {
+            self.records.store.note_backup_damage(place);
+            self.take_known_damage();
+            self.damage.wants_checkpoint = true;
+        }
+    }
+
     /// Whether the running backup should hurry, because this node needs the space of its files.
     pub fn is_backup_costly(&self) -> bool {
         let kept_bytes_max = self.replica().map_or(u64::MAX, |it| it.whole_bytes_max());

@@ -36,6 +36,11 @@ pub fn check_start(
 ) -> Result<OfflineDataDir, BackupError> {
     let directory = open(dir, disk)?;
     let survey = directory.survey();
+    // A start could do without the checkpoint if the log has its first segment, but a restore refuses that.
+    let mut checkpoints = survey.checkpoints.iter();
+    if let Some(damage) = checkpoints.find_map(|row| row.contents.as_ref().err()) {
+        return Err(damaged(dir, damage.cause()));
+    }
     if let LogEnd::Member(index) = end {
         let ranges = survey.segments.iter().flat_map(|row| &row.ranges);
         let summaries = survey.checkpoints.iter().flat_map(|row| &row.contents);
@@ -72,10 +77,10 @@ pub fn accept_damage(
         |(file, row)| matches!(row.state, SegmentState::Needed { end, .. } if end == file.bytes),
     );
     if !is_whole {
-        return Err(damaged(dir, last.cause()));
+        return Err(damaged(dir, cause_in(dir, last)));
     }
     let segments = Vec::from_iter(damage.iter().filter_map(StoreError::segment));
-    let cause = first.cause();
+    let cause = cause_in(dir, first);
     match directory.unreported_losses(&segments, &ReadOnlyDisk::new(dir))? {
         0 => Ok(Some(format!(
             "{cause}; the damage was copied, and hits no message but those that are settled or set aside"
@@ -85,6 +90,14 @@ pub fn accept_damage(
             format!("{cause}; lost messages that the server has not set aside yet: {messages}"),
         )),
     }
+}
+
+/// The copy of a missing segment is empty.
+fn cause_in(dir: &Path, damage: &StoreError) -> String {
+    if dir.join(damage.file()).exists() {
+        return damage.cause();
+    }
+    format!("{:?} is missing", damage.file())
 }
 
 /// For files without a manifest: checks every checksum, and that a server would start.

@@ -3,7 +3,8 @@
 //! One pass reads each file, verifies its log entries, computes its checksum and writes it. Meanwhile another thread
 //! checks that a server would start with these files. The node id is written only after both have succeeded.
 //!
-//! A damaged segment of a single node is copied as it is, and [accepted](accept_damage) if it costs nothing more.
+//! A damaged segment of a single node is copied as far as it can be read, and [accepted](accept_damage) if it costs
+//! nothing more. Otherwise the backup fails, and tells the server, which contains the damage for the next one.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -32,6 +33,7 @@ use super::progress::Progress;
 pub struct Backup<'a> {
     pub data_dir: &'a Path,
     pub held: &'a HeldBackup,
+    pub disk: Arc<ListedDisk>,
     /// The server's disk alarm begins below this free space.
     pub alarm_bytes: u64,
     pub progress: &'a Progress,
@@ -167,14 +169,15 @@ impl Backup<'_> {
         let Some((node, files)) = held.files.split_last() else {
             return Ok(sums);
         };
-        let (listed, end) = (Arc::new(ListedDisk::new(data_dir, &held.files)), self.end());
+        let (listed, end) = (Arc::clone(&self.disk), self.end());
         let linkable = self.linkable().len();
-        let mut damage = Vec::new();
+        let (mut damage, mut damaged_places) = (Vec::new(), Vec::new());
         let copied = thread::scope(|scope| {
             let check = scope.spawn(move || check_start(data_dir, listed, end));
             for (place, file) in files.iter().enumerate() {
                 let earlier = earlier.as_deref_mut().filter(|_| place < linkable);
                 let (sum, passed) = self.transfer(file, &mut output, earlier, summary)?;
+                damaged_places.extend(passed.is_some().then_some(place));
                 damage.extend(passed);
                 sums.insert(file.name.clone(), sum);
                 // The check opens each segment, too, and damaged ones are read again.
@@ -188,10 +191,27 @@ impl Backup<'_> {
         });
         // If the server has ended the backup, that explains a missing or changed file.
         held.release(files.len())?;
-        summary.warnings.extend(copied?);
+        let warning = copied.map_err(|error| self.report_damage(error, damaged_places))?;
+        summary.warnings.extend(warning);
         let (sum, _) = self.transfer(node, &mut output, None, summary)?;
         sums.insert(node.name.clone(), sum);
         Ok(sums)
+    }
+
+    /// `places` are those of the damaged segments.
+    fn report_damage(&self, error: BackupError, mut places: Vec<usize>) -> BackupError {
+        let Some(damage) = error.damage().filter(|_| self.end() == LogEnd::Open) else {
+            return error;
+        };
+        if places.is_empty() {
+            // Any other file makes the server write a checkpoint.
+            places.push(self.held.files.len() - 1);
+        }
+        let mut places = places.into_iter();
+        match places.try_for_each(|place| self.held.report_damage(place)) {
+            Ok(()) => BackupError::NewDamage(damage),
+            Err(_) => error,
+        }
     }
 
     /// Links or copies one file. Returns its sum, and its first damage.
@@ -204,11 +224,11 @@ impl Backup<'_> {
     ) -> Result<(FileSum, Option<StoreError>), BackupError> {
         let data_dir = self.data_dir;
         let open = || {
-            let disk = ReadOnlyDisk::new(data_dir);
+            let disk = &*self.disk;
             let opened = match self.end() {
                 // Another member has what this one lacks.
-                LogEnd::Member(_) => BackupFileReader::verifying(&disk, file),
-                LogEnd::Open | LogEnd::Sealed => BackupFileReader::passing_damage(&disk, file),
+                LogEnd::Member(_) => BackupFileReader::verifying(disk, file),
+                LogEnd::Open | LogEnd::Sealed => BackupFileReader::passing_damage(disk, file),
             };
             opened.map_err(store_error(data_dir))
         };
@@ -274,15 +294,14 @@ impl Backup<'_> {
     /// The size of all files.
     fn bytes(&self) -> Result<u64, BackupError> {
         let size = |file: &BackupFile| {
-            let path = self.data_dir.join(&file.name);
-            let metadata = fs::metadata(&path).map_err(|error| match error.kind() {
+            let length = self.disk.open(&file.name).and_then(|file| file.len());
+            length.map_err(|error| match error.kind() {
                 std::io::ErrorKind::NotFound => BackupError::Damaged {
                     path: self.data_dir.into(),
                     damage: format!("{:?} is missing", file.name),
                 },
-                _ => io_error(&path)(error),
-            })?;
-            Ok(metadata.len().min(file.bytes))
+                _ => io_error(&self.data_dir.join(&file.name))(error),
+            })
         };
         self.held.files.iter().map(size).sum()
     }

@@ -12,6 +12,8 @@ use troika::backup_format::{ArchiveError, ManifestError};
 
 use super::restore::REPLACED;
 
+const SALVAGE: &str = "with --salvage, the command saves what is intact";
+
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(transparent)]
@@ -31,6 +33,12 @@ pub enum BackupError {
     HasData { path: PathBuf },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: String },
+    #[error(
+        "{0}; the server now sets aside what is lost, so repeat the backup in a minute; {SALVAGE}"
+    )]
+    NewDamage(String),
+    #[error("{0}; back up another member")]
+    DamagedMember(String),
     #[error("the copy in {} is not salvaged: {damage}", path.display())]
     Salvage { path: PathBuf, damage: String },
     #[error(
@@ -57,21 +65,23 @@ pub const USE_INTACT_COPY: &str = "repeat the command with an intact copy of the
 impl BackupError {
     /// For a restore into the running server, whose own files need no repair.
     pub fn of_partial_restore(self) -> CommandFailure {
-        match &self {
-            _ if !self.is_damage() => self.into(),
-            BackupError::Server(error) => format!("{}; {USE_INTACT_COPY}", error.cause()).into(),
-            _ => format!("{self}; {USE_INTACT_COPY}").into(),
+        match self.damage() {
+            Some(damage) => format!("{damage}; {USE_INTACT_COPY}").into(),
+            None => self.into(),
         }
     }
 
-    fn is_damage(&self) -> bool {
-        let is_corrupt =
-            matches!(self, BackupError::Server(EngineError::Store(it)) if it.is_corrupt());
+    /// What is damaged, without a remedy. `None`: the error has another cause.
+    pub fn damage(&self) -> Option<String> {
         let is_changed = |error: &ManifestError| *error != ManifestError::LaterVersion;
-        is_corrupt
-            || matches!(self, BackupError::Damaged { .. })
+        if let BackupError::Server(EngineError::Store(error)) = self {
+            let is_read = matches!(error, StoreError::Io { what: "read", .. });
+            return (error.is_corrupt() || (is_read && error.is_damage())).then(|| error.cause());
+        }
+        let is_damage = matches!(self, BackupError::Damaged { .. })
             || matches!(self, BackupError::Archive(ArchiveError::Manifest(it)) if is_changed(it))
-            || matches!(self, BackupError::Manifest { source, .. } if is_changed(source))
+            || matches!(self, BackupError::Manifest { source, .. } if is_changed(source));
+        is_damage.then(|| self.to_string())
     }
 }
 
@@ -94,10 +104,10 @@ impl From<BackupError> for CommandFailure {
                 text: text.to_owned(),
                 exit_code: 2,
             },
-            _ if error.is_damage() => {
-                format!("{error}; with --salvage, the command saves what is intact").into()
-            }
-            _ => error.to_string().into(),
+            _ => match error.damage() {
+                Some(damage) => format!("{damage}; {SALVAGE}").into(),
+                None => error.to_string().into(),
+            },
         }
     }
 }

@@ -94,6 +94,12 @@ impl HeldBackup {
             BackupRequest::Extend { id }
         })
     }
+
+    /// Has a single node deal with the damage in the file at this place.
+    pub fn report_damage(&self, place: usize) -> Result<(), ControlClientError> {
+        let id = self.begun.id;
+        self.reporter.send(BackupRequest::Damaged { id, place })
+    }
 }
 
 impl Drop for HeldBackup {

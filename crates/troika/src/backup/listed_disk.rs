@@ -5,19 +5,30 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
-use store::{BackupFile, DataDirLock, Disk, DiskFile, ReadOnlyDisk};
+use store::{BackupFile, DataDirLock, Disk, DiskFile, ReadOnlyDisk, ReadableDisk};
 
 pub struct ListedDisk {
-    disk: ReadOnlyDisk,
+    disk: Arc<dyn Disk>,
     ends: BTreeMap<String, u64>,
+    passes_damage: bool,
 }
 
 impl ListedDisk {
     pub fn new(data_dir: &Path, files: &[BackupFile]) -> ListedDisk {
         let ends = files.iter().map(|file| (file.name.clone(), file.bytes));
         ListedDisk {
-            disk: ReadOnlyDisk::new(data_dir),
+            disk: Arc::new(ReadOnlyDisk::new(data_dir)),
             ends: ends.collect(),
+            passes_damage: false,
+        }
+    }
+
+    /// An unreadable block has zeros, and a missing segment is empty. Checksums find both, like any other damage.
+    pub fn passing_damage(self) -> ListedDisk {
+        ListedDisk {
+            disk: Arc::new(ReadableDisk::new(self.disk)),
+            ends: self.ends,
+            passes_damage: true,
         }
     }
 }
@@ -29,7 +40,11 @@ fn read_only<T>() -> io::Result<T> {
 impl Disk for ListedDisk {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let end = *self.ends.get(name).ok_or(io::ErrorKind::NotFound)?;
-        let file = self.disk.open(name)?;
+        let may_be_missing = self.passes_damage && name.starts_with("log/");
+        let file = match self.disk.open(name) {
+            Err(error) if may_be_missing && error.kind() == io::ErrorKind::NotFound => None,
+            opened => Some(opened?),
+        };
         Ok(Arc::new(ListedFile { file, end }))
     }
 
@@ -70,18 +85,21 @@ impl Disk for ListedDisk {
 }
 
 struct ListedFile {
-    file: Arc<dyn DiskFile>,
+    /// `None`: it is missing.
+    file: Option<Arc<dyn DiskFile>>,
     end: u64,
 }
 
 impl DiskFile for ListedFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.len()?.min(self.end))
+        let length = self.file.as_ref().map_or(Ok(0), |file| file.len())?;
+        Ok(length.min(self.end))
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let count = self.end.saturating_sub(offset).min(buf.len() as u64);
-        self.file.read_at(&mut buf[..count as usize], offset)
+        let (file, buf) = (self.file.as_ref(), &mut buf[..count as usize]);
+        file.map_or(Ok(0), |file| file.read_at(buf, offset))
     }
 
     fn write_vectored_at(&self, _bufs: &mut [IoSlice<'_>], _offset: u64) -> io::Result<()> {

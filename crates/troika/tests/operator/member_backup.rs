@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::backup::numbers;
+use crate::backup::{numbers, shell, without_scrub};
 use crate::control::{done, fails, troika, warnings};
 use crate::server::{OperatorServer, free_address};
 use crate::waiting::Polling;
@@ -153,4 +153,27 @@ fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
     let mut bodies: Vec<_> = messages.iter().map(|row| &row["payload"]).collect();
     bodies.dedup();
     assert_eq!(bodies, ["1", "2"]);
+}
+
+#[test]
+fn a_damaged_member_names_the_others() {
+    let root = tempfile::tempdir().unwrap();
+    let mut members = three(root.path());
+    members.iter().for_each(|it| without_scrub(&it.dir));
+    start_all(&mut members);
+    let [member, ..] = &members;
+    for words in ["queue declare orders", "send queue://orders --body needle"] {
+        until(&members, || member.does(words).then_some(()));
+    }
+    until(&members, || member.does("backup copy").then_some(()));
+    shell(
+        &member.dir,
+        "for file in data/log/*.log; do printf x | dd of=$file conv=notrunc; done",
+    );
+    let refusal = until(&members, || {
+        let said = fails(&member.dir, "backup damaged", 1);
+        said.contains("is damaged").then_some(said)
+    });
+    assert!(refusal.ends_with("; back up another member\n"), "{refusal}");
+    assert!(!refusal.contains("--repair"), "{refusal}");
 }

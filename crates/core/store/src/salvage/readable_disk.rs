@@ -1,6 +1,6 @@
 //! A view of a failing disk for salvage and loads: a block that the device cannot read has zeros, like other damage.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Mutex};
 
@@ -12,30 +12,34 @@ use crate::lock::DataDirLock;
 /// The kernel reads whole pages.
 const BLOCK_BYTES: u64 = 4096;
 
-type FileNames = Arc<Mutex<BTreeSet<String>>>;
+/// The numbers of the unreadable blocks of each file.
+type FailedBlocks = Arc<Mutex<BTreeMap<String, BTreeSet<u64>>>>;
 
-/// Reads zeros where the device reports an error.
+/// Reads zeros where the device reports an error. Such a block keeps its zeros even if the device could read it later,
+/// so that a check sees what a copy has got.
 pub struct ReadableDisk {
     disk: Arc<dyn Disk>,
-    failed: FileNames,
+    failed: FailedBlocks,
 }
 
 impl ReadableDisk {
     pub fn new(disk: Arc<dyn Disk>) -> ReadableDisk {
-        let failed = FileNames::default();
+        let failed = FailedBlocks::default();
         ReadableDisk { disk, failed }
     }
 
     /// The files in which a read has failed so far.
     pub fn failed_files(&self) -> BTreeSet<String> {
-        self.failed.lock().expect("no reader panics").clone()
+        let failed = self.failed.lock().expect("no reader panics");
+        failed.keys().cloned().collect()
     }
 }
 
 pub(crate) struct ReadableFile {
     pub file: Arc<dyn DiskFile>,
     name: String,
-    failed: FileNames,
+    /// `None`: each read asks the device again.
+    failed: Option<FailedBlocks>,
 }
 
 /// Ext4 and XFS report a wrong checksum of their own with the second one.
@@ -46,8 +50,26 @@ pub(crate) fn is_unreadable(error: &io::Error) -> bool {
 impl ReadableFile {
     /// For a reader that learns of bad blocks from checksums.
     pub fn new(file: Arc<dyn DiskFile>, name: String) -> ReadableFile {
-        let failed = FileNames::default();
+        let failed = None;
         ReadableFile { file, name, failed }
+    }
+
+    /// Whether a read has failed in one of the blocks with these bytes.
+    fn has_failed(&self, offset: u64, count: usize) -> bool {
+        self.failed.as_ref().is_some_and(|failed| {
+            let blocks = offset / BLOCK_BYTES..(offset + count as u64).div_ceil(BLOCK_BYTES);
+            let failed = failed.lock().expect("no reader panics");
+            let own = failed.get(&self.name);
+            own.is_some_and(|own| own.range(blocks).next().is_some())
+        })
+    }
+
+    fn note_failure(&self, offset: u64) {
+        if let Some(failed) = &self.failed {
+            let mut failed = failed.lock().expect("no reader panics");
+            let own = failed.entry(self.name.clone()).or_default();
+            own.insert(offset / BLOCK_BYTES);
+        }
     }
 
     fn read_blocks(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -56,13 +78,13 @@ impl ReadableFile {
         while at < end {
             let next = (at + 1).next_multiple_of(BLOCK_BYTES).min(end);
             let part = &mut buf[(at - offset) as usize..(next - offset) as usize];
-            match self.file.read_at(part, at) {
-                Err(error) if is_unreadable(&error) => {
+            match (!self.has_failed(at, 1)).then(|| self.file.read_at(part, at)) {
+                Some(Ok(_)) => {}
+                Some(Err(error)) if !is_unreadable(&error) => return Err(error),
+                Some(Err(_)) | None => {
                     part.fill(0);
-                    let mut failed = self.failed.lock().expect("no reader panics");
-                    failed.insert(self.name.clone());
+                    self.note_failure(at);
                 }
-                read => _ = read?,
             }
             at = next;
         }
@@ -76,6 +98,9 @@ impl DiskFile for ReadableFile {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        if self.has_failed(offset, buf.len()) {
+            return self.read_blocks(buf, offset);
+        }
         match self.file.read_at(buf, offset) {
             Err(error) if is_unreadable(&error) => self.read_blocks(buf, offset),
             read => read,
@@ -83,15 +108,16 @@ impl DiskFile for ReadableFile {
     }
 
     fn read_new(&self, count: usize, offset: u64) -> io::Result<Vec<u8>> {
-        match self.file.read_new(count, offset) {
-            Err(error) if is_unreadable(&error) => {
-                let mut bytes = vec![0; count];
-                let read = self.read_blocks(&mut bytes, offset)?;
-                bytes.truncate(read);
-                Ok(bytes)
+        if !self.has_failed(offset, count) {
+            match self.file.read_new(count, offset) {
+                Err(error) if is_unreadable(&error) => {}
+                read => return read,
             }
-            read => read,
         }
+        let mut bytes = vec![0; count];
+        let read = self.read_blocks(&mut bytes, offset)?;
+        bytes.truncate(read);
+        Ok(bytes)
     }
 
     fn set_read_ahead(&self, read_ahead: ReadAhead) {
@@ -125,7 +151,7 @@ impl Disk for ReadableDisk {
         Ok(Arc::new(ReadableFile {
             file: self.disk.open(name)?,
             name: name.to_owned(),
-            failed: self.failed.clone(),
+            failed: Some(self.failed.clone()),
         }))
     }
 
@@ -164,10 +190,12 @@ impl Disk for ReadableDisk {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
     use super::*;
 
-    /// Has 10,000 ones, and cannot read its second block.
-    struct BadSector;
+    /// Has 10,000 ones. The first two reads of its second block fail.
+    struct BadSector(AtomicU32);
 
     impl DiskFile for BadSector {
         fn len(&self) -> io::Result<u64> {
@@ -175,7 +203,8 @@ mod tests {
         }
 
         fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-            if offset < 2 * BLOCK_BYTES && offset + buf.len() as u64 > BLOCK_BYTES {
+            let is_hit = offset < 2 * BLOCK_BYTES && offset + buf.len() as u64 > BLOCK_BYTES;
+            if is_hit && self.0.fetch_add(1, Ordering::Relaxed) < 2 {
                 return Err(Errno::IO.into());
             }
             buf.fill(1);
@@ -200,14 +229,20 @@ mod tests {
     }
 
     #[test]
-    fn only_the_unreadable_block_has_zeros() {
+    fn only_the_unreadable_block_has_zeros_and_keeps_them() {
+        let failed = FailedBlocks::default();
         let file = ReadableFile {
-            file: Arc::new(BadSector),
+            file: Arc::new(BadSector(AtomicU32::new(0))),
             name: "pages".into(),
-            failed: FileNames::default(),
+            failed: Some(failed.clone()),
         };
         let expected = [vec![1; 96], vec![0; 4096], vec![1; 1808]].concat();
-        assert_eq!(file.read_new(20_000, 4000).unwrap(), expected);
-        assert!(file.failed.lock().unwrap().contains("pages"));
+        for _ in 0..2 {
+            assert_eq!(file.read_new(20_000, 4000).unwrap(), expected);
+        }
+        let mut bytes = [7; 2];
+        file.read_at(&mut bytes, BLOCK_BYTES - 1).unwrap();
+        assert_eq!(bytes, [1, 0]);
+        assert!(failed.lock().unwrap().contains_key("pages"));
     }
 }

@@ -1,10 +1,12 @@
 //! Backups of a server whose log has damage that costs nothing more.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::{flip, numbers, served, server_with, shell};
-use crate::control::{done, fails, json, warnings};
+use crate::control::{done, fails, json, troika, warnings};
+use crate::waiting::until;
 
 const COPIED: &str = "the damage was copied";
 
@@ -40,18 +42,71 @@ fn a_message_that_is_set_aside_fails_no_later_backup() {
 }
 
 #[test]
-fn a_settled_message_in_the_active_segment_fails_no_backup_but_a_damaged_end_does() {
+fn a_settled_message_in_the_active_segment_fails_no_backup() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let _server = server_with(dir, 4710..=4711);
     assert_eq!(done(dir, "receive orders --count 1"), "4710\n");
     done(dir, "send queue://orders --body 4712");
-    let segment = dir.join("data/log/0000000001.log");
-    flip(&segment, b"4710");
+    flip(&dir.join("data/log/0000000001.log"), b"4710");
     expect_backups(dir, "settled", &[4711, 4712]);
-    flip(&segment, b"4712");
-    assert!(fails(dir, "backup cut", 1).contains("with --salvage"));
-    fs::remove_file(segment).unwrap();
-    let refusal = fails(dir, "backup missing", 1);
-    assert!(refusal.contains("is missing; with --salvage"), "{refusal}");
+}
+
+/// A backup meets damage that the server does not know, and no client does anything afterwards.
+fn expect_one_failure(dir: &Path, cause: &str) {
+    let refusal = fails(dir, "backup first", 1);
+    for words in [cause, "repeat the backup", "with --salvage"] {
+        assert!(refusal.contains(words), "{refusal}");
+    }
+    until("the server has contained the damage", || {
+        troika(dir, "backup first").status.success()
+    });
+}
+
+#[test]
+fn a_missing_segment_fails_only_the_backup_that_finds_it() {
+    for (segment, left) in [(1, 4711), (2, 4710)] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        server_with(dir, 4710..=4710).process.end();
+        let _server = server_with(dir, 4711..=4711);
+        fs::remove_file(dir.join(format!("data/log/{segment:010}.log"))).unwrap();
+        expect_one_failure(dir, "is missing");
+        expect_backups(dir, "later", &[left]);
+    }
+}
+
+#[test]
+fn a_damaged_last_entry_fails_only_the_backup_that_finds_it() {
+    for is_zeroed in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let _server = server_with(dir, 4710..=4711);
+        let segment = dir.join("data/log/0000000001.log");
+        if is_zeroed {
+            let bytes = fs::read(&segment).unwrap();
+            let body = bytes.windows(4).position(|it| it == b"4711").unwrap();
+            let entry = bytes[..body].windows(4).rposition(|it| it == b"TrFm");
+            let file = fs::File::options().write(true).open(segment).unwrap();
+            file.write_all_at(&[0; 4096], entry.unwrap() as u64)
+                .unwrap();
+        } else {
+            flip(&segment, b"4711");
+        }
+        expect_one_failure(dir, "is damaged at offset");
+        expect_backups(dir, "later", &[4710]);
+    }
+}
+
+#[test]
+fn no_archive_has_a_damaged_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    server_with(dir, 4710..=4710).process.end();
+    let _server = server_with(dir, 4711..=4711);
+    shell(dir, "for file in data/checkpoint-*; do echo > $file; done");
+    assert!(fails(dir, "backup -", 1).contains("repeat the backup"));
+    until("a new checkpoint", || {
+        troika(dir, "backup copy").status.success()
+    });
 }

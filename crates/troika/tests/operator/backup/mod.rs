@@ -77,7 +77,7 @@ fn flip(path: &Path, text: &[u8]) {
 }
 
 /// Expects success of a script in which `$0` is the program.
-fn shell(dir: &Path, script: &str) {
+pub fn shell(dir: &Path, script: &str) {
     let mut shell = Command::new("sh");
     shell.args(["-c", script, env!("CARGO_BIN_EXE_troika")]);
     let output = shell.current_dir(dir).output().unwrap();

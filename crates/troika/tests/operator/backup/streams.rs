@@ -78,6 +78,9 @@ fn a_backup_that_fails_leaves_nothing_that_looks_whole() {
     let refusal = fails(&dir.join("other"), "restore ../failed.tar", 1);
     assert!(refusal.contains("cut short"), "{refusal}");
 
+    // The server now knows the first damage.
+    done(dir, "send queue://orders --body 4712");
+    flip(&dir.join("data/log/0000000002.log"), b"4712");
     assert!(fails(dir, "backup copy", 1).contains("is damaged at offset"));
     assert_eq!(fs::read_dir(dir.join("copy")).unwrap().count(), 0);
 }
