@@ -36,11 +36,12 @@ use terminal::say::{complain, complain_plainly, say};
 
 use crate::hold;
 use create::{Backup, BackupSummary};
+use directory_writer::SpaceCheck;
 use error::BackupError;
 use held::{HeldBackup, WithoutLeader};
 use listed_disk::ListedDisk;
 use progress::Progress;
-use restore::{Destination, PresentData};
+use restore::{Destination, PresentData, REPLACED};
 use source::{OpenSource, Source};
 
 /// Copy the data of the running server to another directory, or write it as an archive
@@ -68,6 +69,25 @@ pub struct BackupOptions {
     /// If the files of a single node are damaged: copy what is intact, and say what is lost
     #[arg(long, conflicts_with = "since")]
     salvage: bool,
+    #[command(flatten)]
+    space: SpaceOption,
+}
+
+#[derive(Args)]
+struct SpaceOption {
+    /// Copy even if the disk seems too small, as on a file system that compresses
+    #[arg(long)]
+    no_space_check: bool,
+}
+
+impl SpaceOption {
+    fn check(&self) -> SpaceCheck {
+        if self.no_space_check {
+            SpaceCheck::Off
+        } else {
+            SpaceCheck::On
+        }
+    }
 }
 
 /// Restore a backup while the server is stopped, or one queue, topic or virtual host while it runs
@@ -93,6 +113,8 @@ pub struct RestoreOptions {
     /// If the backup is damaged: restore what is intact, and say what is lost
     #[arg(long)]
     salvage: bool,
+    #[command(flatten)]
+    space: SpaceOption,
     #[command(flatten)]
     part: part::PartOptions,
 }
@@ -158,6 +180,7 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
         data_dir,
         held: &held,
         alarm_bytes: alarm_bytes(options.config.as_deref()),
+        space: options.space.check(),
         progress: &progress,
     };
     let made = if is_stream {
@@ -186,7 +209,8 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     };
     if options.part.is_chosen() {
         let server = ServerOptions::local(options.data_dir, options.config);
-        return part::restore(&options.backup, open, &server, &options.part);
+        let space = options.space.check();
+        return part::restore(&options.backup, open, space, &server, &options.part);
     }
     let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
     let config = hold::next_config(options.config.as_deref());
@@ -197,7 +221,7 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
         } else {
             PresentData::Refuse
         },
-        alarm_bytes: config.limits.disk_free_bytes,
+        space: options.space.check(),
     };
     let source = open(&options.backup)?;
     let progress = Progress::start();
@@ -211,15 +235,27 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     hold::report(&data_dir, &config);
     let shown = data_dir.display();
     say!("verified and restored {bytes} bytes in {shown}; start the server now");
-    let working_bytes = destination.working_bytes();
-    let free_bytes = FileDisk::new(&data_dir).free_bytes();
-    if let Some(free_bytes) = free_bytes.filter(|free| *free < working_bytes) {
-        let (free, needed) = (DecimalBytes(free_bytes), DecimalBytes(working_bytes));
-        complain(format_args!(
-            "warning: the disk has {free} left, and the server needs {needed} to take new messages"
-        ));
-    }
+    warn_of_little_space(&data_dir, &config);
     Ok(())
+}
+
+fn warn_of_little_space(data_dir: &Path, config: &ServerConfig) {
+    let preallocated_bytes = engine::sizes::preallocated_bytes(data_dir);
+    let needed_bytes = preallocated_bytes.saturating_add(config.limits.disk_free_bytes);
+    let free_bytes = FileDisk::new(data_dir).free_bytes();
+    let Some(free_bytes) = free_bytes.filter(|free| *free < needed_bytes) else {
+        return;
+    };
+    let (free, needed) = (DecimalBytes(free_bytes), DecimalBytes(needed_bytes));
+    let replaced = data_dir.join(REPLACED);
+    let remedy = if replaced.exists() {
+        format!("; move or delete the old data in {}", replaced.display())
+    } else {
+        String::new()
+    };
+    complain(format_args!(
+        "warning: the disk has {free} left, and the server needs {needed} to take new messages{remedy}"
+    ));
 }
 
 /// Whether the path stands for standard input or output.

@@ -19,10 +19,11 @@ use std::{panic, thread};
 use config::earlier_dialect;
 use engine::copy_marks::{BACKUP_UNFINISHED, MANIFEST};
 use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk, StoreError};
+use terminal::say::complain;
 use troika::backup_format::{ArchiveWriter, FileSum, LogEnd, Manifest, is_listable};
 
 use super::check::{accept_damage, check_start, finish_log};
-use super::directory_writer::{DirectoryWriter, Reserve, remove_entries};
+use super::directory_writer::{DirectoryWriter, SpaceCheck, remove_entries};
 use super::earlier::EarlierBackup;
 use super::error::{BackupError, io_error, store_error};
 use super::held::HeldBackup;
@@ -36,6 +37,7 @@ pub struct Backup<'a> {
     pub disk: Arc<ListedDisk>,
     /// The server's disk alarm begins below this free space.
     pub alarm_bytes: u64,
+    pub space: SpaceCheck,
     pub progress: &'a Progress,
     /// The copy is repaired, and not refused, if the files are damaged.
     pub salvages: bool,
@@ -79,7 +81,8 @@ impl Backup<'_> {
         let metadata = out.metadata().map_err(BackupError::Output)?;
         let (bytes, made_seconds) = (self.bytes()?, now_seconds());
         if metadata.is_file() && self.shares_disk(&metadata) {
-            self.reserve(&metadata).check(self.data_dir, bytes)?;
+            self.space.check(self.data_dir, bytes)?;
+            self.warn_of_alarm(bytes);
         }
         let synced = out.try_clone().map_err(BackupError::Output)?;
         let begun = ArchiveWriter::begin(out, made_seconds, bytes);
@@ -121,17 +124,21 @@ impl Backup<'_> {
         let opened = since.map(|since| EarlierBackup::open(since, target));
         let mut earlier = opened.and_then(|it| it.map_err(|why| summary.warnings.push(why)).ok());
         let metadata = fs::metadata(target).map_err(io_error(target))?;
-        let mut writer = DirectoryWriter::new(target, self.reserve(&metadata))?;
+        let mut writer = DirectoryWriter::new(target, self.space)?;
+        let shared = self.linkable().iter();
+        let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
+        let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
+        let new_bytes = self.bytes()?.saturating_sub(shared_bytes);
+        writer.check_space(new_bytes)?;
+        if self.shares_disk(&metadata) {
+            self.warn_of_alarm(new_bytes);
+        }
         let files = if self.salvages {
             summary.copied_bytes = self.salvage(target, writer)?;
             let mark = earlier_dialect::comes_from_it(self.data_dir)
                 .then(|| (earlier_dialect::MARK.to_owned(), FileSum::default()));
             self.finished_sums(target, mark.into_iter().collect())?
         } else {
-            let shared = self.linkable().iter();
-            let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
-            let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
-            writer.check_space(self.bytes()?.saturating_sub(shared_bytes))?;
             let output = Output::Directory(&mut writer);
             let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
             summary.warnings.extend(earlier.and_then(|it| it.warning()));
@@ -295,12 +302,13 @@ impl Backup<'_> {
     fn bytes(&self) -> Result<u64, BackupError> {
         let size = |file: &BackupFile| {
             let length = self.disk.open(&file.name).and_then(|file| file.len());
-            length.map_err(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => BackupError::Damaged {
+            length.or_else(|error| match error.kind() {
+                std::io::ErrorKind::NotFound if self.salvages => Ok(0),
+                std::io::ErrorKind::NotFound => Err(BackupError::Damaged {
                     path: self.data_dir.into(),
                     damage: format!("{:?} is missing", file.name),
-                },
-                _ => io_error(&self.data_dir.join(&file.name))(error),
+                }),
+                _ => Err(io_error(&self.data_dir.join(&file.name))(error)),
             })
         };
         self.held.files.iter().map(size).sum()
@@ -314,14 +322,14 @@ impl Backup<'_> {
         fs::metadata(self.data_dir).is_ok_and(|data| data.dev() == target.dev())
     }
 
-    /// A backup on the server's own disk must not cause the disk alarm.
-    fn reserve(&self, target: &fs::Metadata) -> Reserve {
-        if !self.shares_disk(target) {
-            return Reserve::NONE;
-        }
-        Reserve {
-            bytes: self.alarm_bytes,
-            advice: "a backup on the server's disk would block its publishers, so choose another disk",
+    /// For a backup of this size on the server's own disk. The operator can still stop it.
+    fn warn_of_alarm(&self, bytes: u64) {
+        let free_bytes = FileDisk::new(self.data_dir).free_bytes();
+        if free_bytes.is_some_and(|free| free.saturating_sub(bytes) < self.alarm_bytes) {
+            complain(format_args!(
+                "warning: this backup leaves less than limits.disk_free_bytes on the server's disk, so \
+                 publishers are blocked until you move it to another disk"
+            ));
         }
     }
 }

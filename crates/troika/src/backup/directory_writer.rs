@@ -14,33 +14,25 @@ use super::error::{BackupError, io_error};
 
 /// The writer waits while this many files are not synced. That limits open files, and unwritten data in the system.
 const UNSYNCED_FILES_MAX: usize = 4;
-/// For directories, the manifest, and the entries that end a log.
-const MARGIN_BYTES: u64 = 2 << 20;
 
-/// The space that must stay free on a disk after a copy.
-#[derive(Clone, Copy)]
-pub struct Reserve {
-    pub bytes: u64,
-    /// What the operator can do if it does not.
-    pub advice: &'static str,
+/// Whether a copy is refused if it does not fit. A file system that compresses takes more than it has free.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SpaceCheck {
+    On,
+    Off,
 }
 
-impl Reserve {
-    pub const NONE: Reserve = Reserve {
-        bytes: 0,
-        advice: "make room, or choose another disk",
-    };
-
+impl SpaceCheck {
     /// Fails unless the disk of `dir` can take this many bytes more.
-    pub fn check(self, dir: &Path, bytes: u64) -> Result<(), BackupError> {
-        let needed_bytes = bytes.saturating_add(self.bytes.saturating_add(MARGIN_BYTES));
+    pub fn check(self, dir: &Path, needed_bytes: u64) -> Result<(), BackupError> {
         match FileDisk::new(dir).free_bytes() {
-            Some(free_bytes) if free_bytes < needed_bytes => Err(BackupError::NoSpace {
-                path: dir.into(),
-                needed_bytes,
-                free_bytes,
-                advice: self.advice,
-            }),
+            Some(free_bytes) if self == SpaceCheck::On && free_bytes < needed_bytes => {
+                Err(BackupError::NoSpace {
+                    path: dir.into(),
+                    needed_bytes,
+                    free_bytes,
+                })
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -57,14 +49,14 @@ struct WrittenFile {
 pub struct DirectoryWriter {
     dir: PathBuf,
     disk: FileDisk,
-    reserve: Reserve,
+    space: SpaceCheck,
     current: Option<WrittenFile>,
     unsynced: SyncSender<WrittenFile>,
     syncer: JoinHandle<Result<(), BackupError>>,
 }
 
 impl DirectoryWriter {
-    pub fn new(dir: &Path, reserve: Reserve) -> Result<DirectoryWriter, BackupError> {
+    pub fn new(dir: &Path, space: SpaceCheck) -> Result<DirectoryWriter, BackupError> {
         let disk = FileDisk::for_owner(dir);
         disk.create_dir("log").map_err(io_error(dir))?;
         let (unsynced, files) = mpsc::sync_channel::<WrittenFile>(UNSYNCED_FILES_MAX);
@@ -72,7 +64,7 @@ impl DirectoryWriter {
         Ok(DirectoryWriter {
             dir: dir.into(),
             disk,
-            reserve,
+            space,
             current: None,
             unsynced,
             syncer: thread::spawn(move || files.into_iter().try_for_each(sync)),
@@ -81,7 +73,7 @@ impl DirectoryWriter {
 
     /// Fails unless the disk can take this many bytes more.
     pub fn check_space(&self, bytes: u64) -> Result<(), BackupError> {
-        self.reserve.check(&self.dir, bytes)
+        self.space.check(&self.dir, bytes)
     }
 
     /// Ends the current file, and creates one that will get this many bytes.

@@ -42,14 +42,14 @@ pub enum BackupError {
     #[error("the copy in {} is not salvaged: {damage}", path.display())]
     Salvage { path: PathBuf, damage: String },
     #[error(
-        "{} needs {} of free space, and has {}; {advice}",
+        "{} needs {} of free space, and has {}; make room, or choose another disk; --no-space-check \
+         tries anyway",
         path.display(), DecimalBytes(*needed_bytes), DecimalBytes(*free_bytes)
     )]
     NoSpace {
         path: PathBuf,
         needed_bytes: u64,
         free_bytes: u64,
-        advice: &'static str,
     },
     #[error("cannot write the archive: {0}")]
     Output(io::Error),

@@ -19,7 +19,7 @@ use config::earlier_dialect;
 use engine::copy_marks::{RESTORE_COPYING, RESTORE_DRAFT, RESTORE_INSTALLING, RESTORE_REPLACING};
 use store::{Disk, FileDisk, LockedDisk, is_backup_file, member};
 
-use super::directory_writer::{Reserve, remove_entries};
+use super::directory_writer::{SpaceCheck, remove_entries};
 use super::error::{BackupError, io_error, store_error};
 use super::progress::Progress;
 use super::source::Source;
@@ -40,32 +40,11 @@ pub enum PresentData {
 pub struct Destination<'a> {
     pub data_dir: &'a Path,
     pub present: PresentData,
-    /// The server's disk alarm begins below this free space.
-    pub alarm_bytes: u64,
+    pub space: SpaceCheck,
 }
 
 /// Gets the verified draft and the time of the backup. What it writes durably into the draft is restored, too.
 pub type PrepareDraft<'a> = &'a mut dyn FnMut(&Path, Option<SystemTime>) -> Result<(), BackupError>;
-
-impl Destination<'_> {
-    /// The free space with which a server starts and takes messages.
-    pub fn working_bytes(&self) -> u64 {
-        let preallocated_bytes = engine::sizes::preallocated_bytes(self.data_dir);
-        self.alarm_bytes.saturating_add(preallocated_bytes)
-    }
-
-    /// The present data stays on the disk, and must not block the restored server. Only its spare segments go.
-    fn reserve_beside_data(&self) -> Reserve {
-        let entries = fs::read_dir(self.data_dir.join("log")).into_iter();
-        let entries = entries.flatten().flatten();
-        let spares = entries.filter(|entry| is_spare(&entry.file_name().to_string_lossy()));
-        let spare_bytes = spares.flat_map(|it| it.metadata()).map(|it| it.len()).sum();
-        Reserve {
-            bytes: self.working_bytes().saturating_sub(spare_bytes),
-            advice: "the present data is unchanged; make room, or move that data to another disk",
-        }
-    }
-}
 
 /// Returns the size of the backup. No server may use the data directory.
 pub fn restore(
@@ -82,19 +61,15 @@ pub fn restore(
     let names = disk.list("").map_err(io_error(data_dir))?;
     let is_data = |name: &String| is_backup_file(name) || name == member::FILE;
     let has_data = names.iter().any(is_data) || data_dir.join("log").exists();
-    let reserve = match (has_data, destination.present) {
-        (false, _) => Reserve::NONE,
-        (true, PresentData::Replace) => destination.reserve_beside_data(),
-        (true, PresentData::Refuse) => {
-            return Err(BackupError::HasData {
-                path: data_dir.into(),
-            });
-        }
-    };
+    if has_data && destination.present == PresentData::Refuse {
+        return Err(BackupError::HasData {
+            path: data_dir.into(),
+        });
+    }
     let draft = data_dir.join(RESTORE_DRAFT);
     let drafted = begin_draft(&disk, &draft).map_err(io_error(&draft));
     let drafted = drafted.and_then(|()| {
-        let unpacked = source.unpack(&draft, reserve, progress)?;
+        let unpacked = source.unpack(&draft, destination.space, progress)?;
         prepare(&draft, unpacked.made)?;
         // The present data may be of that release, and not have its mark yet.
         if earlier_dialect::comes_from_it(data_dir) {

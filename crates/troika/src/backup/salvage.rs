@@ -12,7 +12,7 @@ use store::{BackupFile, BackupFileReader, Disk, FileDisk, ReadOnlyDisk, Readable
 use troika::backup_format::{ArchiveError, ArchivePart, FileSum, Manifest, read_archive};
 
 use super::create::Backup;
-use super::directory_writer::{DirectoryWriter, Reserve};
+use super::directory_writer::{DirectoryWriter, SpaceCheck};
 use super::error::{BackupError, io_error, store_error};
 use super::progress::Progress;
 use super::source::{Unpacked, read_manifest};
@@ -29,10 +29,10 @@ impl DamagedSource {
     pub fn unpack(
         self,
         dir: &Path,
-        reserve: Reserve,
+        space: SpaceCheck,
         progress: &Progress,
     ) -> Result<Unpacked, BackupError> {
-        let mut writer = DirectoryWriter::new(dir, reserve)?;
+        let mut writer = DirectoryWriter::new(dir, space)?;
         progress.step("copying", None);
         let (mut bytes, mut manifest) = (0, None);
         let mut count = |more: u64| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
-use std::io::{self, IsTerminal, Read, stdin};
+use std::io::{self, BufRead, IsTerminal, Read, stdin};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,12 +17,13 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 use store::{BackupFile, BackupFileReader, ReadOnlyDisk, StoreError};
+use terminal::say::complain;
 use troika::backup_format::{
     ArchivePart, FileSum, LogEnd, MANIFEST_BYTES_MAX, Manifest, ManifestError, read_archive,
 };
 
 use super::check::{check_start, finish_log, leave_cluster, verify};
-use super::directory_writer::{DirectoryWriter, Reserve};
+use super::directory_writer::{DirectoryWriter, SpaceCheck};
 use super::error::{BackupError, io_error, store_error};
 use super::progress::Progress;
 use super::salvage::{DamagedSource, carry_report};
@@ -65,9 +66,9 @@ impl Source {
         }))
     }
 
-    /// The path `-` is standard input.
+    /// The path `-` is standard input, unless it [names a directory](is_named_directory).
     pub fn open(path: &Path) -> Result<Source, BackupError> {
-        if super::is_stream(path) {
+        if super::is_stream(path) && !is_named_directory(path) {
             if stdin().is_terminal() {
                 let text = "standard input is a terminal; pipe an archive into `troika restore -`";
                 return Err(BackupError::Usage(text));
@@ -95,10 +96,10 @@ impl Source {
     pub fn unpack(
         self,
         dir: &Path,
-        reserve: Reserve,
+        space: SpaceCheck,
         progress: &Progress,
     ) -> Result<Unpacked, BackupError> {
-        let mut writer = DirectoryWriter::new(dir, reserve)?;
+        let mut writer = DirectoryWriter::new(dir, space)?;
         progress.step("copying", None);
         let mut copied_bytes = 0;
         let mut take = |part: ArchivePart<'_>| match part {
@@ -121,7 +122,7 @@ impl Source {
                 carry_report(&path, dir)?;
                 manifest
             }
-            Source::Damaged(source) => return source.unpack(dir, reserve, progress),
+            Source::Damaged(source) => return source.unpack(dir, space, progress),
         };
         writer.finish(|| match &manifest {
             // The backup has verified each log entry, and the checksums show that none has changed since.
@@ -145,6 +146,7 @@ impl Source {
     pub fn open_read_only(
         self,
         scratch: &Path,
+        space: SpaceCheck,
         progress: &Progress,
     ) -> Result<OpenedBackup, BackupError> {
         if let Source::Directory(path, manifest) = &self
@@ -161,9 +163,20 @@ impl Source {
             .tempdir_in(scratch);
         let folder = folder.map_err(io_error(scratch))?;
         remove_on_signal(signals, folder.path().to_owned());
-        self.unpack(folder.path(), Reserve::NONE, progress)?;
+        self.unpack(folder.path(), space, progress)?;
         Ok(OpenedBackup::Temporary(folder))
     }
+}
+
+/// Release 0.5.0 took `-` as the name of a directory. Such a backup is restored if standard input has no archive.
+fn is_named_directory(path: &Path) -> bool {
+    if !path.join("node").is_file() {
+        return false;
+    }
+    complain(format_args!(
+        "the backup in the directory ./- is restored, unless standard input has an archive"
+    ));
+    stdin().is_terminal() || stdin().lock().fill_buf().is_ok_and(<[u8]>::is_empty)
 }
 
 fn remove_on_signal(mut signals: Signals, folder: PathBuf) {

@@ -26,6 +26,7 @@ use engine::backup_reader::BackupReader;
 use indicatif::HumanBytes;
 use terminal::say::{complain, say};
 
+use super::directory_writer::SpaceCheck;
 use super::error::BackupError;
 use super::progress::Progress;
 use super::source::OpenSource;
@@ -84,13 +85,14 @@ impl PartOptions {
 pub fn restore(
     backup: &Path,
     open: OpenSource,
+    space: SpaceCheck,
     server: &ServerOptions,
     options: &PartOptions,
 ) -> Result<(), CommandFailure> {
     options.check_single()?;
     let link = ServerLink::open(server)?;
     // An archive is not unpacked in the data directory, where it could raise the disk alarm.
-    let opened = open(backup).and_then(|it| it.open_read_only(&temp_dir(), &Progress::start()));
+    let opened = open(backup).and_then(|it| it.open_read_only(&temp_dir(), space, &Progress::start()));
     let opened = opened.map_err(BackupError::of_partial_restore)?;
     let reader = BackupReader::open(opened.dir());
     let reader = reader.map_err(|error| BackupError::from(error).of_partial_restore())?;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::streams::{archive, piped};
 use super::{served, server_with};
-use crate::control::{bench, done, fails};
+use crate::control::{bench, done, fails, warnings};
 use crate::machine::{may_mount, shell_with_own_mounts};
 use crate::server::{OperatorServer, command, refusal};
 use crate::waiting::until;
@@ -119,11 +119,23 @@ fn a_copy_that_does_not_fit_is_refused_and_leaves_the_space_free() {
         head -c 1024 a.tar | refused restore - --data-dir disk/data
         mkdir top; tar -xf a.tar -C top; tar -cf - -C top log node pages | refused restore - --data-dir disk/data
         "$0" restore little --data-dir disk/data 2>&1 | grep 'to take new messages'
-        # It fits, but the server could not work beside the old data.
-        refused restore little --replace --data-dir disk/data
-        test ! -e disk/data/restore.tmp; test -e disk/data/node"#;
+        refused restore a.tar --replace --data-dir disk/data
+        "$0" restore a.tar --replace --no-space-check --data-dir disk/data 2>&1 | grep 'No space left'
+        test ! -e disk/data/restore.tmp; test -e disk/data/node
+        # It fits, but the server cannot work beside the old data.
+        "$0" restore little --replace --data-dir disk/data 2> said; grep 'delete the old data in' said"#;
     let mut shell = shell_with_own_mounts();
     shell.args([script, env!("CARGO_BIN_EXE_troika")]);
     let output = shell.current_dir(dir).output().unwrap();
     assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_backup_that_fits_on_the_servers_disk_warns_of_the_alarm() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 1..=1);
+    let limit = format!("limits.disk_free_bytes = {}", 1u64 << 60);
+    fs::write(dir.join("troika.toml"), limit).unwrap();
+    assert!(warnings(dir, "backup copy").contains("publishers are blocked"));
 }

@@ -116,3 +116,19 @@ fn a_killed_backup_blocks_no_other_one() {
     done(dir, "restore copy --replace");
     assert_eq!(served(dir), [1]);
 }
+
+#[test]
+fn a_backup_in_a_directory_named_dash_is_restored_unless_an_archive_comes() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 1..=1);
+    done(dir, "backup ./-");
+    done(dir, "send queue://orders --body 2");
+    shell(
+        dir,
+        "$0 restore - --data-dir old/data < /dev/null \
+         && $0 backup - --data-dir data | $0 restore - --data-dir new/data",
+    );
+    assert_eq!(served(&dir.join("old")), [1]);
+    assert_eq!(served(&dir.join("new")), [1, 2]);
+}
