@@ -8,6 +8,7 @@
 //! - Either command can be killed at any point. Its [mark](engine::copy_marks) then stops a server from using the
 //!   files, and repeating the command completes it.
 
+mod archive_output;
 mod check;
 mod completion;
 mod create;

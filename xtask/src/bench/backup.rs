@@ -14,7 +14,7 @@ use conformance::toolchain::{self, ScenarioNeed, quiet, system};
 
 use super::report::{self, shown};
 use super::space::server::{SpaceQueue, SpaceServer};
-use super::{BenchAmount, BenchPlan};
+use super::{BenchAmount, BenchPlan, BenchSubject};
 use crate::peers::brokers::troika_binary;
 
 const SIZES_BYTES: [u64; 2] = [500_000_000, 5_000_000_000];
@@ -50,23 +50,23 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         BenchAmount::Quick => &SIZES_BYTES[..1],
         BenchAmount::Million | BenchAmount::Long => &SIZES_BYTES,
     };
-    let (machine, rounds) = (report::machine(), plan.rounds);
-    let message_bytes = QUEUE.message_bytes;
-    println!("{machine}. Messages of {message_bytes} bytes, medians of {rounds} rounds.\n");
-    println!("| | measured | goal | met |\n|---|---|---|---|");
-    let peaks = sizes.iter().map(|bytes| measure(troika, *bytes, rounds));
-    if let [small, large] = peaks.collect::<Result<Vec<_>, _>>()?[..] {
+    let (method, message_bytes) = (report::method(plan), QUEUE.message_bytes);
+    let mut table = format!(
+        "{method}. Messages have {message_bytes} bytes.\n\n| | measured | goal | met |\n|---|---|---|---|\n"
+    );
+    let measure = |bytes: &u64| measure(troika, *bytes, plan.rounds, &mut table);
+    if let [small, large] = sizes.iter().map(measure).collect::<Result<Vec<_>, _>>()?[..] {
         let ratio = large as f64 / small as f64;
         let measured = format!("{} MB, then {} MB", megabytes(small), megabytes(large));
         let goal = format!("at most {MEMORY_RATIO_MAX} ×");
         let title = "peak memory, at ten times the size";
-        row(title, &measured, &goal, ratio <= MEMORY_RATIO_MAX);
+        table += &row(title, &measured, &goal, ratio <= MEMORY_RATIO_MAX);
     }
-    Ok(())
+    report::publish(BenchSubject::Backup, &table, plan)
 }
 
-/// Prints the rows of one size, and returns the most memory that a command has taken.
-fn measure(troika: &Path, bytes: u64, rounds: usize) -> Result<u64, String> {
+/// Adds the rows of one size, and returns the most memory that a command has taken.
+fn measure(troika: &Path, bytes: u64, rounds: usize, table: &mut String) -> Result<u64, String> {
     let server = SpaceServer::start(troika, None)?;
     let fill = |bytes: u64| {
         let options = format!("--fill {}", bytes / QUEUE.message_bytes);
@@ -88,11 +88,11 @@ fn measure(troika: &Path, bytes: u64, rounds: usize) -> Result<u64, String> {
     let [own @ .., reference] = costs.map(|costs| summary(&costs));
     let size = format!("{} GB", bytes as f64 / 1e9);
     let ([.., (title, ..)], seconds) = (JOBS, reference.seconds);
-    println!("| {title}, {size} | {seconds:.2} s | | |");
+    *table += &format!("| {title}, {size} | {seconds:.2} s | | |\n");
     for ((title, ..), cost) in JOBS.iter().zip(own) {
         let (seconds, peak) = (cost.seconds, megabytes(cost.peak_bytes));
         let ratio = seconds / reference.seconds;
-        row(
+        *table += &row(
             &format!("{title}, {size}"),
             &format!("{seconds:.2} s, {ratio:.2} ×, {peak} MB of memory"),
             &format!("at most {TIME_RATIO_MAX} ×"),
@@ -108,7 +108,7 @@ fn measure(troika: &Path, bytes: u64, rounds: usize) -> Result<u64, String> {
     let new_bytes: u64 = unshared.map(fs::Metadata::len).sum();
     let goal_bytes = whole_bytes / 10 + SEGMENT_BYTES;
     let [new, whole, goal] = [new_bytes, whole_bytes, goal_bytes].map(megabytes);
-    row(
+    *table += &row(
         &format!("a second backup after 5 % more messages, {size}"),
         &format!("{new} of {whole} MB, {:.2} s", second.seconds),
         &format!("at most {goal} MB"),
@@ -154,7 +154,7 @@ fn megabytes(bytes: u64) -> String {
     shown(bytes as f64 / 1e6)
 }
 
-fn row(title: &str, measured: &str, goal: &str, is_met: bool) {
+fn row(title: &str, measured: &str, goal: &str, is_met: bool) -> String {
     let verdict = if is_met { "yes" } else { "**no**" };
-    println!("| {title} | {measured} | {goal} | {verdict} |");
+    format!("| {title} | {measured} | {goal} | {verdict} |\n")
 }

@@ -78,8 +78,8 @@ pub const HELP: &str =
     "bench   beside the real brokers with their clients or ours (lean), as a cluster, beside NATS (replication), with
         more machines, bridges, cores (scale), memory, the operator's jobs, beside a bare program (limit),
         at fixed rates (latency): all of these if none is named; writes their tables and charts in docs.
-        Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
-        printed, amqp-features, replay, routing, instructions, logins, space, backup (needs 16 GB of disk),
+        Only by name: backlog, which needs 40 GB of disk; backup, which needs 16 GB; peer, beside a running AMQP
+        broker; and, only printed, amqp-features, replay, routing, instructions, logins, space,
         bystander (a small client beside a big one) and elections (the same loads on three nodes)
         --scale X    for these two: 1 is a million messages, 50,000 queues and 10,000 clients (1)
         --address A  where the peer takes the user guest, and --pid N its process on this machine
@@ -200,7 +200,6 @@ impl BenchSubject {
                 | BenchSubject::Instructions
                 | BenchSubject::Logins
                 | BenchSubject::Space
-                | BenchSubject::Backup
                 | BenchSubject::Bystander
                 | BenchSubject::Elections
         )
@@ -387,7 +386,7 @@ impl BenchPlan {
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
-            let by_name = [BenchSubject::Backlog, BenchSubject::Peer];
+            let by_name = [BenchSubject::Backlog, BenchSubject::Backup, BenchSubject::Peer];
             plan.subjects
                 .retain(|subject| subject.is_documented() && !by_name.contains(subject));
         }

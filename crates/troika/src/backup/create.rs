@@ -22,6 +22,7 @@ use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyD
 use terminal::say::complain;
 use troika::backup_format::{ArchiveWriter, FileSum, LogEnd, Manifest, is_listable};
 
+use super::archive_output::ArchiveOutput;
 use super::check::{accept_damage, check_start, finish_log};
 use super::directory_writer::{DirectoryWriter, SpaceCheck, remove_entries};
 use super::earlier::EarlierBackup;
@@ -53,7 +54,7 @@ pub struct BackupSummary {
 
 enum Output<'a> {
     Directory(&'a mut DirectoryWriter),
-    Archive(&'a mut ArchiveWriter<File>),
+    Archive(&'a mut ArchiveWriter<ArchiveOutput>),
 }
 
 impl Output<'_> {
@@ -84,8 +85,7 @@ impl Backup<'_> {
             self.space.check(self.data_dir, bytes)?;
             self.warn_of_alarm(bytes);
         }
-        let synced = out.try_clone().map_err(BackupError::Output)?;
-        let begun = ArchiveWriter::begin(out, made_seconds, bytes);
+        let begun = ArchiveWriter::begin(ArchiveOutput::new(out), made_seconds, bytes);
         let mut writer = begun.map_err(BackupError::Output)?;
         let mut summary = BackupSummary::default();
         let files = self.copy(Output::Archive(&mut writer), None, &mut summary)?;
@@ -94,11 +94,9 @@ impl Backup<'_> {
             end: self.end(),
             files,
         };
-        writer.finish(&manifest).map_err(BackupError::Output)?;
-        if metadata.is_file() {
-            self.progress.step("syncing", None);
-            synced.sync_all().map_err(BackupError::Output)?;
-        }
+        self.progress.step("syncing", None);
+        let finished = writer.finish(&manifest).and_then(|mut out| out.finish());
+        finished.map_err(BackupError::Output)?;
         Ok(summary)
     }
 

@@ -32,6 +32,7 @@ impl<W: Write> ArchiveWriter<W> {
             padding_bytes: 0,
         };
         writer.write_text(SIZE, &format!("{bytes}\n"))?;
+        writer.out.flush()?;
         Ok(writer)
     }
 
@@ -66,12 +67,13 @@ impl<W: Write> ArchiveWriter<W> {
     }
 
     /// Only this makes the archive whole.
-    pub fn finish(mut self, manifest: &Manifest) -> io::Result<()> {
+    pub fn finish(mut self, manifest: &Manifest) -> io::Result<W> {
         self.write_text(MANIFEST, &manifest.encode())?;
         self.end_file();
         self.held_back.extend([0; 2 * BLOCK_BYTES]);
         self.out.write_all(&self.held_back)?;
-        self.out.flush()
+        self.out.flush()?;
+        Ok(self.out)
     }
 
     fn write_text(&mut self, name: &str, text: &str) -> io::Result<()> {
