@@ -23,6 +23,7 @@ mod restore;
 mod salvage;
 mod source;
 
+use std::env::temp_dir;
 use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,7 +44,7 @@ use held::{HeldBackup, WithoutLeader};
 use listed_disk::ListedDisk;
 use progress::Progress;
 use restore::{Destination, PresentData, REPLACED};
-use source::{OpenSource, Source};
+use source::{OpenSource, OpenedBackup, Source};
 
 /// Copy the data of the running server to another directory, or write it as an archive
 ///
@@ -138,6 +139,11 @@ pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
     } else {
         say!("{line}");
     }
+    if has_archive_name(&options.target) {
+        complain(format_args!(
+            "{target} is a directory; `troika backup - > {target}` would write a tar archive"
+        ));
+    }
     for warning in summary.warnings {
         complain(format_args!("warning: {warning}"));
     }
@@ -224,7 +230,14 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
         },
         space: options.space.check(),
     };
-    let source = open(&options.backup)?;
+    let source = open(&options.backup).inspect_err(|_| {
+        if !data_dir.join("node").exists() {
+            complain(format_args!(
+                "nothing was restored, so a server in {} would have no data",
+                data_dir.display()
+            ));
+        }
+    })?;
     let progress = Progress::start();
     let bytes = restore::restore(source, &destination, &progress, &mut |draft, _| {
         if options.hold {
@@ -257,6 +270,24 @@ fn warn_of_little_space(data_dir: &Path, config: &ServerConfig) {
     complain(format_args!(
         "warning: the disk has {free} left, and the server needs {needed} to take new messages{remedy}"
     ));
+}
+
+/// Verifies an archive, and unpacks it into a temporary folder.
+pub fn unpack_archive(path: &Path) -> Result<OpenedBackup, String> {
+    let opened = Source::open(path);
+    let opened =
+        opened.and_then(|it| it.open_read_only(&temp_dir(), SpaceCheck::On, &Progress::start()));
+    opened.map_err(|error| match error.damage() {
+        Some(damage) => format!("{damage}; `troika restore --salvage` saves what is intact"),
+        None => error.to_string(),
+    })
+}
+
+fn has_archive_name(path: &Path) -> bool {
+    let name = path.to_string_lossy();
+    [".tar", ".tar.gz", ".tgz"]
+        .iter()
+        .any(|ending| name.ends_with(ending))
 }
 
 /// Whether the path stands for standard input or output.

@@ -86,7 +86,6 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
             action,
             ..
         }) => of(of_bridge(action), "bridge", name, vhost),
-        ChangeRequest::ReleaseHold => "released the hold".to_owned(),
         ChangeRequest::CommitTransaction { xid } => of("committed", "transaction", xid, "/"),
         ChangeRequest::RollBackTransaction { xid } => of("rolled back", "transaction", xid, "/"),
         ChangeRequest::CloseConnection { id, .. } => of("closed", "connection", id, "/"),
@@ -118,6 +117,7 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
         | ChangeRequest::Replay(_)
         | ChangeRequest::FreeTable { .. }
         | ChangeRequest::AcknowledgeDamage
+        | ChangeRequest::ReleaseHold
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }
         | ChangeRequest::SuspendListeners

@@ -14,7 +14,7 @@ mod repair;
 mod verify;
 
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use config::ServerConfig;
@@ -23,13 +23,14 @@ use engine::{EngineError, offline};
 use store::StoreError;
 use terminal::say::say;
 
+use crate::backup;
 use repair::Consent;
 pub use repair::salvage_copy;
 
 /// Check the data directory of a stopped server
 #[derive(Args)]
 pub struct InspectOptions {
-    /// The data directory [default: from the configuration, or troika-data]
+    /// The data directory, a backup, or its archive [default: from the configuration, or troika-data]
     #[arg(value_name = "DIR")]
     dir: Option<PathBuf>,
     /// The server's configuration file [default: troika.toml here, else the installed one]
@@ -58,6 +59,23 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         _ => cli::local_config::server_config(options.config.as_deref())?,
     };
     let dir = options.dir.as_deref().unwrap_or(&config.data_dir.0);
+    if !dir.is_file() {
+        return inspect_directory(dir, options, &config);
+    }
+    if options.repair {
+        let text = "an archive is not repaired in place; `troika restore --salvage` saves what is intact";
+        return Err(text.into());
+    }
+    let unpacked = backup::unpack_archive(dir)?;
+    say!("{} is a whole archive; unpacked, it has:\n", dir.display());
+    inspect_directory(unpacked.dir(), options, &config)
+}
+
+fn inspect_directory(
+    dir: &Path,
+    options: &InspectOptions,
+    config: &ServerConfig,
+) -> Result<(), String> {
     let consent = if options.yes {
         Consent::Given
     } else {
@@ -80,7 +98,7 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         false => verify::verify(&directory),
     };
     listing::files(&directory, &checked);
-    let contents = directory.contents(&server::engine_settings(&config));
+    let contents = directory.contents(&server::engine_settings(config));
     let (contents, mut refusal) = match contents {
         Ok(contents) => (contents, None),
         Err(fault) => (None, Some(fault)),

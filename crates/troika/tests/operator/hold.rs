@@ -126,6 +126,7 @@ fn a_held_server_connects_to_nobody_until_it_is_released() {
     let _server = start(dir);
     assert_eq!(shown(dir, "status")["hold"], Value::Null);
     assert_has(&warnings(dir, "hold release"), &["was not held"]);
+    assert_eq!(done(dir, "hold release"), "nothing was held\n");
 }
 
 #[test]

@@ -61,8 +61,7 @@ impl BackupPart {
             options.vhost.first().map_or("/", String::as_str),
         );
         let missing = |kind: &str, name: &str| {
-            let advice = "`troika inspect` lists the contents of a directory, or of an archive that `tar` has unpacked";
-            format!("the backup has no {kind} \"{name}\"; {advice}")
+            format!("the backup has no {kind} \"{name}\"; `troika inspect` lists its contents")
         };
         let namespace = topology.namespace(vhost);
         let scope = topology.scope(namespace.ok_or_else(|| missing("virtual host", vhost))?.id);

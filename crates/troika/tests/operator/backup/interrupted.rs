@@ -66,6 +66,7 @@ fn a_failed_restore_keeps_the_present_data_and_lets_no_server_start_empty() {
     assert_eq!(served(dir), [1, 2]);
 
     fs::create_dir(empty).unwrap();
+    assert!(fails(empty, "restore ../typo", 1).contains("would have no data"));
     assert!(fails(empty, "restore ../cut.tar", 1).contains("cut short"));
     assert!(!empty.join("data/restore.tmp/log").exists());
     assert_start_is_refused(empty);

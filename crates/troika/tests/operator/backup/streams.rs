@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::{flip, served, server_with, shell};
-use crate::control::{bench, done, fails, troika};
+use crate::control::{bench, done, fails, troika, warnings};
 use crate::server::OperatorServer;
 
 /// Returns the archive of the server in `dir`.
@@ -131,4 +131,20 @@ fn a_backup_in_a_directory_named_dash_is_restored_unless_an_archive_comes() {
     );
     assert_eq!(served(&dir.join("old")), [1]);
     assert_eq!(served(&dir.join("new")), [1, 2]);
+}
+
+#[test]
+fn an_archive_is_inspected_and_a_directory_with_its_name_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 4711..=4711);
+    assert!(warnings(dir, "backup b.tar").contains("`troika backup - > b.tar`"));
+    assert!(dir.join("b.tar/node").exists());
+    fs::write(dir.join("a.tar"), archive(dir)).unwrap();
+    shell(dir, "$0 inspect a.tar > said && grep orders said");
+    flip(&dir.join("a.tar"), b"4711");
+    for flags in ["", "--repair"] {
+        let inspect = format!("! $0 inspect a.tar {flags} 2> said && grep 'restore --salvage' said");
+        shell(dir, &inspect);
+    }
 }
