@@ -76,7 +76,7 @@ mod policy_preview;
 mod policy_rights;
 pub mod queries;
 pub mod rabbitmq;
-mod restore;
+pub mod restore;
 pub mod rights;
 pub mod rows;
 mod runtime;

@@ -6,6 +6,8 @@
 //! ```text
 //! Define…  then for each queue or partition:  Begin  (Upload… Store)…  Finish
 //! ```
+//!
+//! The steps of several targets go [together](RestoreRequest::Together), so that they share their fsyncs.
 
 use std::ops::Range;
 
@@ -13,6 +15,8 @@ use serde::{Deserialize, Serialize};
 
 /// The definitions of one request.
 pub const DEFINITIONS_MAX: usize = 64;
+/// The requests that run together.
+pub const TOGETHER_MAX: usize = 32;
 /// The messages of one request.
 pub const MESSAGES_MAX: usize = 1024;
 /// The records of one request. A larger record is uploaded in parts of this size.
@@ -50,6 +54,23 @@ pub enum RestoreRequest {
         /// The offsets of groups in a partition, or the bookmarks of a stream.
         offsets: Vec<(String, u64)>,
     },
+    /// Runs `Begin`, `Store` or `Finish` for different targets at the same time. Returns the result of each, or null if
+    /// it must be repeated alone, which tells why.
+    Together(Vec<RestoreRequest>),
+}
+
+impl RestoreRequest {
+    pub fn transfer(&self) -> Option<&RestoreTransfer> {
+        match self {
+            RestoreRequest::Begin { transfer, .. }
+            | RestoreRequest::Store { transfer, .. }
+            | RestoreRequest::Finish { transfer, .. } => Some(transfer),
+            RestoreRequest::Preview(_)
+            | RestoreRequest::Define(_)
+            | RestoreRequest::Upload { .. }
+            | RestoreRequest::Together(_) => None,
+        }
+    }
 }
 
 /// The result of each request.
@@ -104,6 +125,10 @@ pub struct RestoreTransfer {
     pub node: String,
     /// The id of the queue, topic or exchange in the backup. For delayed messages, that of their virtual host.
     pub source: u64,
+    /// The log index at which a restore has last added to the source before the backup, or 0. Backups with different
+    /// values can have the same message at different positions.
+    #[serde(default)]
+    pub last_restore: u64,
     /// From the first to the next offset of a stream or partition in the backup.
     pub offsets: Range<u64>,
 }

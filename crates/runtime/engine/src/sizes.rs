@@ -29,8 +29,13 @@ pub(super) fn fit(options: &mut StoreOptions, disk_bytes: u64) {
 
 /// The space that a server in this directory takes before its first message.
 pub fn preallocated_bytes(data_dir: &Path) -> u64 {
+    preallocated_bytes_on(disk_bytes(data_dir).unwrap_or(u64::MAX))
+}
+
+/// The space that a server on a disk of this size takes before its first message.
+pub fn preallocated_bytes_on(disk_bytes: u64) -> u64 {
     let mut options = StoreOptions::new(NodeId(0), Arc::new(|| {}));
-    fit(&mut options, disk_bytes(data_dir).unwrap_or(u64::MAX));
+    fit(&mut options, disk_bytes);
     PREALLOCATED_SEGMENTS * options.segment_bytes
 }
 

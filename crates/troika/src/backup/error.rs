@@ -59,18 +59,7 @@ pub enum BackupError {
     Usage(&'static str),
 }
 
-/// What to do about damage in the source of a partial restore, which has no `--salvage`.
-pub const USE_INTACT_COPY: &str = "repeat the command with an intact copy of the backup";
-
 impl BackupError {
-    /// For a restore into the running server, whose own files need no repair.
-    pub fn of_partial_restore(self) -> CommandFailure {
-        match self.damage() {
-            Some(damage) => format!("{damage}; {USE_INTACT_COPY}").into(),
-            None => self.into(),
-        }
-    }
-
     /// What is damaged, without a remedy. `None`: the error has another cause.
     pub fn damage(&self) -> Option<String> {
         let is_changed = |error: &ManifestError| *error != ManifestError::LaterVersion;

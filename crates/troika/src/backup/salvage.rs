@@ -110,8 +110,7 @@ fn is_damage(error: &ArchiveError) -> bool {
 
 /// The repair finds all other damage by itself, but a log that has lost its end looks like a shorter one.
 fn changed_end(manifest: &Manifest, sums: &BTreeMap<String, FileSum>) -> Option<String> {
-    let mut files = manifest.files.iter();
-    let (name, sum) = files.rfind(|(name, _)| name.starts_with("log/"))?;
+    let (name, sum) = manifest.last_segment()?;
     (sums.get(name) != Some(sum)).then(|| format!("{name:?} is not what the manifest says"))
 }
 

@@ -152,6 +152,8 @@ impl Source {
         if let Source::Directory(path, manifest) = &self
             && manifest.as_ref().is_none_or(|it| it.end == LogEnd::Sealed)
         {
+            let whole = manifest.as_ref().map(|it| check_end(path, it));
+            whole.transpose()?;
             return Ok(OpenedBackup::InPlace(path.clone()));
         }
         // A signal that comes before its thread has started is kept for it.
@@ -165,6 +167,18 @@ impl Source {
         remove_on_signal(signals, folder.path().to_owned());
         self.unpack(folder.path(), space, progress)?;
         Ok(OpenedBackup::Temporary(folder))
+    }
+}
+
+/// A reader finds other damage when it needs the bytes, but a log that has lost its end looks like a shorter one.
+fn check_end(dir: &Path, manifest: &Manifest) -> Result<(), BackupError> {
+    let Some((name, sum)) = manifest.last_segment() else {
+        return Ok(());
+    };
+    match fs::metadata(dir.join(name)) {
+        Ok(file) if file.len() == sum.bytes => Ok(()),
+        Ok(_) => Err(refused(dir)(ManifestError::Changed(name.clone()))),
+        Err(_) => Err(refused(dir)(ManifestError::Missing(name.clone()))),
     }
 }
 

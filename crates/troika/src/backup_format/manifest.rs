@@ -81,6 +81,11 @@ impl Manifest {
         sizes.fold(0, u64::saturating_add)
     }
 
+    pub fn last_segment(&self) -> Option<(&String, &FileSum)> {
+        let mut files = self.files.iter();
+        files.rfind(|(name, _)| name.starts_with("log/"))
+    }
+
     pub fn encode(&self) -> String {
         let end = match self.end {
             LogEnd::Sealed => "sealed".to_owned(),

@@ -16,7 +16,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::control::{bench, done, fails, fields, json, troika};
+use crate::control::{bench, done, fails, fields, json, troika, warnings};
 use crate::disk::{SmallDiskServer, preallocated_segments};
 use crate::http;
 use crate::machine::may_mount;
@@ -245,6 +245,89 @@ fn the_backups_of_a_queue_and_of_its_restored_successor_double_nothing() {
 }
 
 #[test]
+fn the_backups_from_before_and_after_a_restore_double_nothing_after_a_purge() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 2");
+    done(dir, "backup copy");
+    done(dir, "queue purge orders");
+    done(dir, RESTORE);
+    done(dir, "backup later");
+    // This backup knows of the first restore.
+    done(dir, "queue purge orders");
+    send(dir, "orders", "new");
+    done(dir, "restore later --queue orders");
+    holds(dir, "orders", &["new", "1", "2"]);
+    for [first, second] in [["later", "copy"], ["copy", "later"]] {
+        done(dir, "queue purge orders");
+        for target in ["orders", first] {
+            let flags = format!("--queue orders --as {target}");
+            done(dir, &format!("restore {first} {flags} --again"));
+            let error = fails(dir, &format!("restore {second} {flags}"), 1);
+            says(&error, &["may have these messages already"]);
+            holds(dir, target, &["1", "2"]);
+        }
+    }
+}
+
+#[test]
+fn many_queues_are_restored_together_and_a_full_one_stops_no_other() {
+    let (dir, _server, port) = started();
+    let dir = dir.path();
+    let names = Vec::from_iter((0..70).map(|number| format!("q{number}")));
+    let mut client = MemoryAmqpClient::open(port);
+    names.iter().for_each(|name| client.declare(name));
+    client.fill(&names, 3 * 70, 10);
+    let before = Vec::from_iter(names.iter().map(|name| client.count(name)));
+    assert!(before.iter().all(|count| *count > 1));
+    for name in ["one", "other"] {
+        let window = "--argument x-message-deduplication=true";
+        done(dir, &format!("queue declare {name} {window}"));
+        let key = "-H x-deduplication-header=key";
+        done(dir, &format!("send queue://{name} {key} --body old"));
+    }
+    done(dir, "backup copy");
+    done(dir, "vhost add trial");
+    done(dir, "queue declare q5 --vhost trial --argument x-max-length=1");
+    let words = "restore copy --vhost / --as trial";
+    says(&fails(dir, words, 1), &["\"q5\": the queue has reached"]);
+    done(dir, "queue delete q5 --vhost trial");
+    says(&done(dir, words), &[&format!("restored {} mess", before[5])]);
+    let queues = json(dir, "list queues --vhost trial");
+    for (name, count) in names.iter().zip(before) {
+        assert_eq!(row(&queues, "name", name)["ready"], count, "{name}");
+    }
+    holds(dir, "one --vhost trial", &["old"]);
+    holds(dir, "other --vhost trial", &["old"]);
+}
+
+#[test]
+fn a_damaged_archive_or_a_cut_directory_needs_salvage() {
+    let (dir, _server, _) = started();
+    let dir = dir.path();
+    done(dir, "queue declare orders");
+    send(dir, "orders", "1 damaged 3 last");
+    let mut archive = troika(dir, "backup -").stdout;
+    let at = archive.windows(7).position(|it| it == b"damaged").unwrap();
+    archive[at] ^= 1;
+    fs::write(dir.join("a.tar"), archive).unwrap();
+    done(dir, "backup copy");
+    let segment = dir.join("copy/log/0000000001.log");
+    let bytes = fs::read(&segment).unwrap();
+    let at = bytes.windows(7).position(|it| it == b"damaged").unwrap();
+    fs::write(segment, &bytes[..at]).unwrap();
+    for (source, left) in [("a.tar", &["1", "3", "last"][..]), ("copy", &["1"])] {
+        done(dir, "queue delete orders");
+        let words = format!("restore {source} --queue orders");
+        says(&fails(dir, &words, 1), &["with --salvage"]);
+        let said = warnings(dir, &format!("{words} --salvage"));
+        says(&said, &["What is lost"]);
+        holds(dir, "orders", left);
+    }
+}
+
+#[test]
 fn a_deleted_policy_does_not_cut_a_live_queue() {
     let (dir, _server, _) = started();
     let dir = dir.path();
@@ -387,8 +470,9 @@ fn send_with_old_route(dir: &Path) -> i32 {
 
 #[test]
 fn a_topic_refuses_producers_until_its_restore_ends() {
-    let (dir, _server, _) = started();
+    let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
+    let (_server, api) = http::start(dir);
     done(dir, "topic declare events --queues 1");
     done(dir, "send events paid --body old");
     done(dir, "backup copy");
@@ -403,9 +487,15 @@ fn a_topic_refuses_producers_until_its_restore_ends() {
     done(dir, "rabbitmqctl set_disk_free_limit 1MB");
     released_members::until(dir, "status", |status| status["disk_alarm"] == false);
     assert_eq!(send_with_old_route(dir), 16);
+    says(&fails(dir, "send events --body new", 1), &["accepts no"]);
+    let publish = r#"{"routing_key":"","payload":"amqp","payload_encoding":"string","properties":{}}"#;
+    let route = "/exchanges/%2F/events/publish";
+    let by_amqp = || http::call(api, http::GUEST, "POST", route, publish);
+    says(&by_amqp().body, &["internal exchange"]);
     done(dir, words);
     assert_eq!(send_with_old_route(dir), 0);
-    holds(dir, "events", &["old", "new"]);
+    assert_eq!(by_amqp().status, 200);
+    holds(dir, "events", &["old", "new", "amqp"]);
 }
 
 /// Both servers go on from one backup, so their next messages have the same positions and ids.
@@ -780,6 +870,11 @@ fn delayed_messages_keep_their_time_and_are_not_doubled() {
     }
     assert_eq!(scheduled("trial"), before);
     assert_eq!(scheduled("/"), before);
+
+    // This backup has the restored messages, under new ids.
+    done(dir, "backup last");
+    done(dir, "restore last --vhost / --as trial");
+    assert_eq!(scheduled("trial"), before);
 }
 
 #[test]
@@ -818,6 +913,8 @@ fn malformed_and_remote_requests_are_refused() {
         store(u64::MAX, &record, json!({"queued": 0})),
         store(1, &record, json!({"retained": "ann"})),
         json!({"upload": {"id": 1, "offset": u64::MAX, "bytes": "AQID"}}),
+        json!({"together": vec![store(1, &record, json!({"queued": 0})); 2]}),
+        json!({"together": [{"together": []}]}),
         object(&TopologyFact::UserRemoved {
             name: "guest".into(),
         }),

@@ -4,7 +4,6 @@
 //! if that position is live, and if the log has the same record under that id. The last check tells servers apart that
 //! have the same past, but have stored different messages since.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::restore::{
@@ -19,25 +18,23 @@ use broker::node::Node;
 use broker::record::Record;
 use broker::refusal::Refusal;
 use broker::retained::{RetainedKeys, RetainedSet};
-use broker::schedule::Schedule;
 use broker::topology::{BindingTargetName, Hold, QueueType};
 use server::logs::audit::AuditedAction;
 use server::mailbox::session::WORDS;
 use server::mailbox::{LoopQuery, LoopView};
 
-use super::progress::{self, INTAKE, RestoreProgress};
+use super::progress::{self, RestoreProgress};
 use super::transfer::{LiveTarget, Transfer};
-use super::{RecordUpload, decode, invalid};
+use super::{RecordUpload, decode, delayed, invalid};
 use crate::error::ControlError;
-use crate::messages::delayed::DelayedBrowser;
 use crate::operations::record_action;
 
 pub(super) struct BatchMessage {
     position: u64,
-    message: MessageRef,
+    pub message: MessageRef,
     /// It can be decoded, and is not packed.
     bytes: Vec<u8>,
-    detail: MessageDetail,
+    pub detail: MessageDetail,
     verdict: MessageVerdict,
 }
 
@@ -119,21 +116,21 @@ pub(super) fn store(
         messages,
     })?;
     match transfer.target {
-        LiveTarget::Delayed => find_delayed(&transfer, &mut messages)?,
+        LiveTarget::Delayed => {
+            for place in delayed::find_waiting(&transfer, &progress, &messages)? {
+                messages[place].verdict = MessageVerdict::Present;
+            }
+        }
         _ => compare_candidates(&transfer, &mut messages)?,
     }
-    if !is_original
-        && matches!(
-            transfer.target,
-            LiveTarget::Queue(_) | LiveTarget::Partition(_)
-        )
-    {
-        let mut times = missing_times(&messages).into_iter();
-        if times.any(progress.overlaps_other_source()) {
-            let text = "it may have these messages already: an earlier restore has added some of the same \
-                time from another queue or topic of that server; --as restores under another name";
-            return Err(ControlError::Refused(text.to_owned()));
-        }
+    let has_positions = matches!(
+        transfer.target,
+        LiveTarget::Queue(_) | LiveTarget::Partition(_)
+    );
+    if has_positions && progress.overlaps_other_source(&missing_times(&messages), is_original) {
+        let text = "it may have these messages already: an earlier restore has added some of the same \
+            time from another backup or queue; --as restores under another name";
+        return Err(ControlError::Refused(text.to_owned()));
     }
     let commit = CommitBatch {
         session: transfer.session.id(),
@@ -147,9 +144,10 @@ pub(super) fn store(
     let batch = match &transfer.target {
         LiveTarget::Queue(queue) if queue.spec.effective_options().deduplication.is_some() => {
             let name = BindingTargetName::Queue(Arc::clone(&queue.spec.name));
-            transfer.change(progress::set(INTAKE, Some(name)))?;
+            let intake = progress::of_intake(queue.id);
+            transfer.change(progress::set(&intake, Some(name)))?;
             let batch = commit.run(&transfer);
-            transfer.change(progress::delete(INTAKE))?;
+            transfer.change(progress::delete(&intake))?;
             batch
         }
         _ => commit.run(&transfer),
@@ -170,9 +168,7 @@ pub(super) fn store(
 
 /// When the server first received each message that the target lacks.
 fn missing_times(messages: &[BatchMessage]) -> Vec<u64> {
-    let missing = messages
-        .iter()
-        .filter(|it| it.verdict == MessageVerdict::Missing);
+    let missing = messages.iter().filter(|it| it.is_missing());
     missing.map(|it| it.record().envelope.received.0).collect()
 }
 
@@ -210,45 +206,12 @@ fn compare_candidates(
     Ok(())
 }
 
-/// Delayed messages outlast their queue. No index leads to one, so this lists all that the server has.
-fn find_delayed(
-    transfer: &Transfer<'_>,
-    messages: &mut [BatchMessage],
-) -> Result<(), ControlError> {
-    // A job that repeats gets a new record each time, and is known by its name.
-    let (mut jobs, mut others) = (BTreeMap::new(), BTreeMap::new());
-    let missing = messages.iter().enumerate();
-    for (place, message) in missing.filter(|(_, it)| it.verdict == MessageVerdict::Missing) {
-        if let Some(job) = Schedule::of(&message.record().envelope).filter(Schedule::continues) {
-            jobs.insert(job.job.to_owned(), place);
-        } else if transfer.has_source_id() {
-            others.insert(message.message, place);
-        }
-    }
-    // The list misses a job that is due while it is made, so a second one looks for the jobs again.
-    for _ in 0..2 {
-        let mut browser = DelayedBrowser::open(transfer.handle)?;
-        while !(jobs.is_empty() && others.is_empty())
-            && let Some((listed, bytes)) =
-                browser.next_where(&|it| !jobs.is_empty() || others.contains_key(&it.message))?
-        {
-            let live = Record::decode(&bytes).ok();
-            let Some(live) = live.filter(|it| it.envelope.namespace == transfer.namespace) else {
-                continue;
-            };
-            let job = Schedule::of(&live.envelope).and_then(|it| jobs.remove(it.job));
-            let same = (others.remove(&listed.message)).filter(|place| messages[*place].is(&live));
-            if let Some(place) = job.or(same) {
-                messages[place].verdict = MessageVerdict::Present;
-            }
-        }
-        others.clear();
-    }
-    Ok(())
-}
-
 impl BatchMessage {
-    fn record(&self) -> Record<'_> {
+    pub fn is_missing(&self) -> bool {
+        self.verdict == MessageVerdict::Missing
+    }
+
+    pub fn record(&self) -> Record<'_> {
         Record::decode(&self.bytes).expect("checked when it arrived")
     }
 
@@ -263,7 +226,7 @@ impl BatchMessage {
     }
 
     /// Of a packed record, `live` is the first message.
-    fn is(&self, live: &Record<'_>) -> bool {
+    pub fn is(&self, live: &Record<'_>) -> bool {
         let own = self.record();
         own.envelope.received == live.envelope.received
             && (matches!(self.detail, MessageDetail::Queued(1..)) || own.native == live.native)
@@ -493,17 +456,16 @@ impl LoopQuery for CommitBatch {
             let resource = if alarms.disk { "disk" } else { "memory" };
             return Err(format!("the {resource} alarm blocks publishers"));
         }
-        let batch = self.count(view.event_loop.engine.node());
+        let node = view.event_loop.engine.node();
+        let (batch, applied) = (self.count(node), node.applied());
         let commands = &mut view.event_loop.commands;
         commands.begin(self.session);
-        let missing = self.messages.iter();
-        for message in missing.filter(|it| it.verdict == MessageVerdict::Missing) {
+        for message in self.messages.iter().filter(|it| it.is_missing()) {
             message.publish(&self, commands);
         }
         if let Some(last) = self.messages.last() {
-            let handled = self
-                .progress
-                .handled(self.from..last.position + 1, &missing_times(&self.messages));
+            let (range, times) = (self.from..last.position + 1, missing_times(&self.messages));
+            let handled = self.progress.handled(range, &times, applied);
             commands.push(self.session, Command::Bookmark(Box::new(handled)));
         }
         commands.commit(self.session, Token(0));

@@ -231,8 +231,10 @@ fn plan_binding(
     DefinitionPlan::unless(exists, change)
 }
 
-/// The message of a producer would take an offset that belongs to the backup.
+/// The message of a producer would take an offset that belongs to the backup. RocketMQ's producers need the permission
+/// to write, and those of other protocols cannot send to an internal address.
 fn plan_closed_topic(mut spec: AddressSpec) -> DefinitionPlan {
+    spec.internal = true;
     let close = |partitions: &PartitionsSpec| PartitionsSpec {
         permissions: partitions.permissions & !WRITE,
         ..partitions.clone()

@@ -1,33 +1,36 @@
 //! Takes a queue, a topic or a virtual host of a backup into the running broker: the server's side of [`api::restore`].
 //!
-//! - [`definitions`] creates the objects that are missing, and changes no other.
-//! - [`batch`] stores messages in a transaction, together with the [`progress`] of their source. So a request that is
+//! - `definitions` creates the objects that are missing, and changes no other.
+//! - `batch` stores messages in a transaction, together with the `progress` of their source. So a request that is
 //!   repeated after a crash or an election stores nothing twice.
-//! - [`transfer`] begins and finishes the messages of one source, and sets the offsets of consumers.
+//! - `transfer` begins and finishes the messages of one source, and sets the offsets of consumers.
 //!
-//! The server keeps nothing in memory between requests, except for the [`upload`] of one large record. One request
-//! runs at a time, so that two commands cannot both store a message.
+//! The server keeps nothing in memory between requests, except for the `upload` of one large record. One request
+//! runs at a time, or several for different targets, so that two commands cannot both store a message.
 //!
 //! Caveat: a restore obeys the limits of a queue, so it has no lasting intake as a migration has. It uses one only
 //! while it stores a batch in a queue that would drop the messages as duplicates.
 
 mod batch;
 mod definitions;
+mod delayed;
 mod progress;
 mod transfer;
 mod upload;
 
+use std::thread;
+
 use api::json::to_json;
-use api::restore::{RestoreAnswer, RestoreRequest};
+use api::restore::{RestoreAnswer, RestoreRequest, TOGETHER_MAX};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::node::MACHINE_VERSION_SIXTH;
 use broker::refusal::Refusal;
-use serde::Serialize;
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 use crate::error::ControlError;
 use crate::service::ControlState;
+pub use progress::last_restore;
 use transfer::Transfer;
 pub use upload::RecordUpload;
 
@@ -60,20 +63,25 @@ pub(crate) fn answer(
     state: &ControlState,
     request: &RestoreRequest,
 ) -> Result<Value, ControlError> {
+    let _alone = state.handle.lock_rewriting();
+    Ok(to_json(&RestoreAnswer::Done(execute(state, request)?)))
+}
+
+fn execute(state: &ControlState, request: &RestoreRequest) -> Result<Value, ControlError> {
     let handle = &state.handle;
-    let _alone = handle.lock_rewriting();
-    match request {
-        RestoreRequest::Preview(wanted) => done(definitions::preview(handle, wanted)?),
-        RestoreRequest::Define(wanted) => done(definitions::define(handle, wanted)?),
+    Ok(match request {
+        RestoreRequest::Preview(wanted) => to_json(&definitions::preview(handle, wanted)?),
+        RestoreRequest::Define(wanted) => to_json(&definitions::define(handle, wanted)?),
         RestoreRequest::Begin { transfer, again } => {
             let transfer = Transfer::open(handle, transfer)?;
             if *again {
                 transfer.forget()?;
             }
-            done(transfer.begin()?)
+            to_json(&transfer.begin()?)
         }
         RestoreRequest::Upload { id, offset, bytes } => {
-            done(state.restored_upload.add(*id, *offset, &decode(bytes)?)?)
+            state.restored_upload.add(*id, *offset, &decode(bytes)?)?;
+            Value::Null
         }
         RestoreRequest::Store {
             transfer,
@@ -82,16 +90,38 @@ pub(crate) fn answer(
         } => {
             let messages = batch::decode_all(messages, *from, &state.restored_upload)?;
             let transfer = Transfer::open(handle, transfer)?;
-            done(batch::store(transfer, *from, messages)?)
+            to_json(&batch::store(transfer, *from, messages)?)
         }
         RestoreRequest::Finish { transfer, offsets } => {
-            done(Transfer::open(handle, transfer)?.finish(offsets)?)
+            to_json(&Transfer::open(handle, transfer)?.finish(offsets)?)
         }
-    }
+        RestoreRequest::Together(requests) => execute_together(state, requests)?,
+    })
 }
 
-fn done(result: impl Serialize) -> Result<Value, ControlError> {
-    Ok(to_json(&RestoreAnswer::Done(result)))
+/// Each request gets a thread, which mostly waits for the log.
+fn execute_together(
+    state: &ControlState,
+    requests: &[RestoreRequest],
+) -> Result<Value, ControlError> {
+    if requests.len() > TOGETHER_MAX {
+        return Err(invalid("too many requests go together"));
+    }
+    let mut targets = Vec::new();
+    for request in requests {
+        let target = request.transfer().map(|it| (&it.vhost, &it.target));
+        let target = target.filter(|target| !targets.contains(target));
+        targets.push(target.ok_or_else(|| invalid("each request needs a target of its own"))?);
+    }
+    Ok(thread::scope(|scope| {
+        let threads = Vec::from_iter(requests.iter().map(|request| {
+            let thread = thread::Builder::new().name("restore".to_owned());
+            thread.spawn_scoped(scope, move || execute(state, request).ok())
+        }));
+        let results = threads.into_iter();
+        let results = results.map(|thread| thread.ok()?.join().ok()?);
+        results.map(Option::unwrap_or_default).collect()
+    }))
 }
 
 fn decode(base64: &str) -> Result<Vec<u8>, ControlError> {

@@ -3,13 +3,18 @@
 //!
 //! The parameter is named after the id of the target. So it outlasts the restore, and a queue that is deleted and
 //! created again has no progress. The next restore deletes the parameters of targets that no longer exist.
+//!
+//! A restored message has a new position, and keeps the time at which the server first received it. So positions tell
+//! messages apart only within one [`SourceVersion`]. Between versions, a restore stops where the times overlap.
 
 use std::ops::{Range, RangeInclusive};
 
 use api::restore::RestoreTransfer;
 use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
+use broker::command_batch::Destination;
 use broker::deduplication_key::DeduplicationKey;
-use broker::id::{AddressId, QueueId};
+use broker::id::{AddressId, Index, NamespaceId, QueueId};
+use broker::node::Node;
 use broker::topology::{
     BindingTargetName, ComponentChange, ComponentParameter, TopologyChange, TopologyScope,
 };
@@ -18,8 +23,10 @@ use declarations::rocketmq::topic::RESTORE_COMPONENT;
 use crate::error::ControlError;
 
 pub(super) const COMPONENT: &str = RESTORE_COMPONENT;
-/// The parameter of the intake during one batch.
-pub(super) const INTAKE: &str = "intake";
+/// Begins the name of the parameter with a queue's intake during one batch.
+const INTAKE: &str = "intake";
+/// The most numbers that one batch adds to a bookmark.
+const NUMBERS_PER_BATCH: usize = 10;
 
 /// The progress of one source in the bookmark of its target.
 #[derive(Clone)]
@@ -29,12 +36,22 @@ pub(super) struct RestoreProgress {
     /// Precedes the names of the source's numbers.
     source: String,
     node: String,
-    source_id: u64,
+    version: SourceVersion,
+}
+
+/// A queue or partition between two restores into it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SourceVersion {
+    id: u64,
+    /// As in [`RestoreTransfer::last_restore`].
+    last_restore: u64,
 }
 
 /// A source of the same server from which restores have stored messages in the target.
 struct StoredOrigin {
-    source_id: u64,
+    version: SourceVersion,
+    /// The log index at which the last of those messages was stored.
+    stored_at: u64,
     /// When the server first received those messages. A restore keeps that time.
     received_ms: RangeInclusive<u64>,
 }
@@ -46,7 +63,10 @@ impl RestoreProgress {
             bookmark,
             source: format!("{} {}", transfer.node, transfer.source),
             node: transfer.node.clone(),
-            source_id: transfer.source,
+            version: SourceVersion {
+                id: transfer.source,
+                last_restore: transfer.last_restore,
+            },
         }
     }
 
@@ -70,23 +90,33 @@ impl RestoreProgress {
 
     /// Fails if the bookmark could not record another range.
     pub fn check_room(&self) -> Result<(), ControlError> {
-        if self.bookmark.offsets.len() + 7 <= Bookmark::OFFSETS_MAX {
+        if self.bookmark.offsets.len() + NUMBERS_PER_BATCH <= Bookmark::OFFSETS_MAX {
             return Ok(());
         }
         let text = "the target has had too many restores; --as restores under another name";
         Err(ControlError::Refused(text.to_owned()))
     }
 
-    /// Whether a message of that time may have come from another source already. A queue that was deleted and created
-    /// again has messages from the time of its predecessor only if a restore has stored them, at new positions.
-    pub fn overlaps_other_source(&self) -> impl Fn(u64) -> bool + use<> {
+    /// Whether a message of one of these times may have come from another source, or another version of this one.
+    /// A backup of the target itself knows what was stored before it.
+    pub fn overlaps_other_source(&self, received_ms: &[u64], is_original: bool) -> bool {
+        let is_known = |it: &StoredOrigin| is_original && it.stored_at <= self.version.last_restore;
         let mut others = self.origins();
-        others.retain(|origin| origin.source_id != self.source_id);
-        move |ms| others.iter().any(|it| it.received_ms.contains(&ms))
+        others.retain(|origin| origin.version != self.version && !is_known(origin));
+        let overlaps = |ms| others.iter().any(|it| it.received_ms.contains(ms));
+        received_ms.iter().any(overlaps)
     }
 
-    /// Records that `range` is handled. `received_ms` has the time of each of its messages that is stored.
-    pub fn handled(&self, range: Range<u64>, received_ms: &[u64]) -> BookmarkChange {
+    /// When the server first received the messages that were stored from this source.
+    pub fn stored_times(&self) -> Option<RangeInclusive<u64>> {
+        let mut origins = self.origins().into_iter();
+        let own = origins.find(|origin| origin.version == self.version);
+        own.map(|origin| origin.received_ms)
+    }
+
+    /// Records that `range` is handled. `received_ms` has the time of each of its messages that is stored. `applied` is
+    /// the last applied log entry.
+    pub fn handled(&self, range: Range<u64>, received_ms: &[u64], applied: Index) -> BookmarkChange {
         let stored = received_ms.len() as u64;
         let ranges = self.ranges();
         let continues = |known: &Range<u64>| (known.start..=known.end).contains(&range.start);
@@ -100,16 +130,16 @@ impl RestoreProgress {
             (self.key("finished"), None),
         ];
         let origins = self.origins();
-        let own = origins.iter().position(|it| it.source_id == self.source_id);
+        let own = origins.iter().position(|it| it.version == self.version);
         let before = own.map(|number| &origins[number].received_ms);
         let before = before.into_iter().flat_map(|it| [it.start(), it.end()]);
         let times = before.chain(received_ms).copied();
-        if let (Some(first), Some(last)) = (times.clone().min(), times.max()) {
+        if let (Some(first), Some(last), 1..) = (times.clone().min(), times.max(), stored) {
+            let (SourceVersion { id, last_restore }, stored_at) = (self.version, applied.0 + 1);
             let keys = self.origin_keys(own.unwrap_or(origins.len()));
-            offsets.extend(
-                keys.into_iter()
-                    .zip([self.source_id, first, last].map(Some)),
-            );
+            let values = [id, last_restore, stored_at, first, last].map(Some);
+            offsets.extend(keys.into_iter().zip(values));
+            offsets.push((last_restore_key(), Some(stored_at)));
         }
         self.change(offsets)
     }
@@ -126,17 +156,21 @@ impl RestoreProgress {
 
     fn origins(&self) -> Vec<StoredOrigin> {
         let origin = |number| {
-            let [source_id, first, last] = self.origin_keys(number).map(|key| self.value(key));
+            let [id, last_restore, stored_at, first, last] = self.origin_keys(number).map(|key| self.value(key));
             Some(StoredOrigin {
-                source_id: source_id?,
+                version: SourceVersion {
+                    id: id?,
+                    last_restore: last_restore?,
+                },
+                stored_at: stored_at?,
                 received_ms: first?..=last?,
             })
         };
         (0..).map_while(origin).collect()
     }
 
-    fn origin_keys(&self, number: usize) -> [DeduplicationKey; 3] {
-        ["source", "first", "last"].map(|field| {
+    fn origin_keys(&self, number: usize) -> [DeduplicationKey; 5] {
+        ["source", "version", "stored", "first", "last"].map(|field| {
             DeduplicationKey::of_bytes(format!("{} origin {number} {field}", self.node).as_bytes())
         })
     }
@@ -161,6 +195,34 @@ impl RestoreProgress {
     fn value(&self, key: DeduplicationKey) -> Option<u64> {
         self.bookmark.offsets.get(&key).copied()
     }
+}
+
+/// For [`RestoreTransfer::last_restore`]. `node` is that of the backup.
+pub fn last_restore(node: &Node, namespace: NamespaceId, source: Destination) -> u64 {
+    let name = match source {
+        Destination::Queue(queue) => of_queue(queue),
+        Destination::Partition(it) => of_address(it.address, it.number),
+        Destination::Timer(_) => return 0,
+    };
+    let bookmark = node.log_state().bookmark(&owner(namespace, &name));
+    let index = bookmark.and_then(|it| it.offsets.get(&last_restore_key()));
+    index.copied().unwrap_or(0)
+}
+
+fn last_restore_key() -> DeduplicationKey {
+    DeduplicationKey::of_bytes(b"last restore")
+}
+
+pub(super) fn owner(namespace: NamespaceId, parameter: &str) -> BookmarkOwner {
+    BookmarkOwner {
+        namespace,
+        component: COMPONENT.into(),
+        name: parameter.into(),
+    }
+}
+
+pub(super) fn of_intake(queue: QueueId) -> String {
+    format!("{INTAKE} {}", queue.0)
 }
 
 pub(super) fn of_queue(queue: QueueId) -> String {
@@ -194,7 +256,7 @@ pub(super) fn leftovers(scope: TopologyScope<'_>) -> impl Iterator<Item = Topolo
         match (words.next(), words.next().and_then(|id| id.parse().ok())) {
             (Some("queue"), Some(id)) => topology.queue_by_id(QueueId(id)).is_none(),
             (Some("address"), Some(id)) => topology.address_by_id(AddressId(id)).is_none(),
-            _ => name == INTAKE,
+            (first, _) => first == Some(INTAKE),
         }
     };
     let left = scope

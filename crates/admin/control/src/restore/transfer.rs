@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use api::missing::ObjectKind;
 use api::restore::{RestoreTarget, RestoreTransfer};
-use broker::bookmark::BookmarkOwner;
 use broker::command_batch::Command;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{AddressId, Durability, NamespaceId, PartitionId, Position, Token};
@@ -222,11 +221,7 @@ impl<'r> Transfer<'r> {
     }
 
     pub fn progress(&self) -> Result<RestoreProgress, ControlError> {
-        let owner = BookmarkOwner {
-            namespace: self.namespace,
-            component: COMPONENT.into(),
-            name: self.parameter.as_str().into(),
-        };
+        let owner = progress::owner(self.namespace, &self.parameter);
         let read = Command::ReadBookmark {
             token: Token(0),
             owner: Box::new(owner.clone()),

@@ -1,19 +1,22 @@
-//! Sends the messages of one source to the server, one batch at a time.
+//! Sends the messages of all sources to the server.
+//!
+//! Each step of a source waits for an fsync. So a group of sources takes its steps together: all begin, then they store
+//! their batches in rounds, and then all finish.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use api::restore::{
-    BYTES_MAX, MESSAGES_MAX, RestoreRequest, RestoredMessage, RestoredRecord, StoredBatch,
+    BYTES_MAX, MESSAGES_MAX, RestoreRequest, RestoreTarget, StoredBatch, TOGETHER_MAX,
 };
-use base64::prelude::{BASE64_STANDARD, Engine};
-use broker::id::Position;
 use cli::failure::CommandFailure;
 use engine::backup_reader::BackupReader;
+use terminal::say::complain;
 
 use super::link::ServerLink;
 use super::room::DiskRoom;
-use super::source::{IndexedMessage, MessageSource, SourceIndex, next_chunk};
-use crate::backup::error::USE_INTACT_COPY;
+use super::source::MessageSource;
+use super::steps::StoreSteps;
 use crate::backup::progress::Progress;
 
 /// What has become of the messages of all sources.
@@ -26,192 +29,151 @@ pub struct CopiedMessages {
     pub damaged: u64,
     /// The labels of the sources whose offsets do not fit their target.
     pub without_offsets: Vec<String>,
+    /// The number of sources whose target has not got all that it lacks.
+    pub incomplete: usize,
 }
 
-/// Why a copy has ended early.
-enum CopyFault {
-    /// The other sources can still be copied.
-    Target(String),
-    Server(CommandFailure),
+pub struct MessageCopy<'c> {
+    pub link: &'c ServerLink<'c>,
+    pub room: DiskRoom<'c>,
+    pub reader: &'c BackupReader,
+    pub progress: &'c Progress,
+    pub again: bool,
+    pub total: CopiedMessages,
 }
 
-struct SourceCopy<'c> {
-    link: &'c ServerLink<'c>,
-    room: &'c DiskRoom<'c>,
-    source: &'c MessageSource,
-    total: &'c mut CopiedMessages,
-    /// The first position of the run of messages that the batch continues. A run has one priority, and no damage.
-    from: Option<u64>,
-    batch: Vec<RestoredMessage>,
-    batch_bytes: usize,
-    uploads: Vec<RestoreRequest>,
-}
+/// A source that has begun, and its batches.
+type BegunSource<'c> = (&'c MessageSource, StoreSteps<'c>);
 
-/// Returns why the target has not got all that it lacks.
-pub fn copy<'l>(
-    link: &'l ServerLink<'l>,
-    room: &'l DiskRoom<'l>,
-    reader: &BackupReader,
-    source: &MessageSource,
-    again: bool,
-    progress: &Progress,
-    total: &mut CopiedMessages,
-) -> Result<Option<String>, CommandFailure> {
-    let mut copy = SourceCopy {
-        link,
-        room,
-        source,
-        total,
-        from: None,
-        batch: Vec::new(),
-        batch_bytes: 0,
-        uploads: Vec::new(),
-    };
-    match copy.run(reader, again, progress) {
-        Ok(()) => Ok(None),
-        Err(CopyFault::Target(why)) => Ok(Some(why)),
-        Err(CopyFault::Server(failure)) => Err(failure),
+impl<'c> MessageCopy<'c> {
+    /// Fails only if the server does. A target that takes no more does not stop the others.
+    pub fn run(mut self, sources: &'c [MessageSource]) -> Result<CopiedMessages, CommandFailure> {
+        // A delayed message that is due must follow the messages of its queue.
+        let is_delayed =
+            |it: &MessageSource| matches!(it.transfer.target, RestoreTarget::Delayed(_));
+        let kinds = sources.chunk_by(|one, next| is_delayed(one) == is_delayed(next));
+        for group in kinds.flat_map(|kind| kind.chunks(TOGETHER_MAX)) {
+            let (mut open, mut stored) = (self.begin(group)?, Vec::new());
+            while !open.is_empty() {
+                self.store_round(&mut open, &mut stored)?;
+            }
+            self.finish(&stored)?;
+        }
+        Ok(self.total)
     }
-}
 
-impl SourceCopy<'_> {
-    fn run(
+    fn begin(
         &mut self,
-        reader: &BackupReader,
-        again: bool,
-        progress: &Progress,
-    ) -> Result<(), CopyFault> {
-        let (source, transfer) = (self.source, self.source.transfer.clone());
-        let handled: Vec<Range<u64>> = self.ask(&[RestoreRequest::Begin { transfer, again }])?;
-        // Only its record tells whether a delayed message belongs to the source.
-        let is_shared = matches!(source.index, SourceIndex::Delayed { .. });
-        let is_handled = |it: &IndexedMessage| {
-            !is_shared && handled.iter().any(|range| range.contains(&it.position))
+        group: &'c [MessageSource],
+    ) -> Result<VecDeque<BegunSource<'c>>, CommandFailure> {
+        let begin = |source: &MessageSource| RestoreRequest::Begin {
+            transfer: source.transfer.clone(),
+            again: self.again,
         };
-        let (mut messages, mut damage) = (source.index.messages(reader).peekable(), None);
-        while messages.peek().is_some() {
-            let chunk = next_chunk(&mut messages);
-            let wanted = chunk.iter().flatten().filter(|it| !is_handled(it));
-            let records = reader.read(wanted.map(|it| it.message));
-            for message in chunk {
-                let found = message.and_then(|message| {
-                    if is_handled(&message) {
-                        return Ok(Some((message, None)));
-                    }
-                    let record = source.index.record(reader, &records, &message)?;
-                    Ok(record.map(|record| (message, Some(record.to_bytes()))))
-                });
-                match found {
-                    Ok(Some((message, record))) => {
-                        progress.add(message.bytes);
-                        self.add(message, record.as_deref())?;
-                    }
-                    Ok(None) => {}
-                    Err(why) => {
-                        // An intact copy of the backup can still restore this message.
-                        self.end_run()?;
-                        self.total.damaged += 1;
-                        damage.get_or_insert(why);
-                    }
+        let requests = group.iter().map(begin).collect();
+        let answers = self.link.ask_together::<Vec<Range<u64>>>(requests)?;
+        let mut open = VecDeque::new();
+        for (source, answer) in group.iter().zip(answers) {
+            match answer {
+                Ok(handled) => {
+                    open.push_back((source, StoreSteps::new(self.reader, source, handled)));
                 }
+                Err(why) => self.note_fault(source, &why),
             }
         }
-        self.end_run()?;
-        if let Some(why) = damage {
-            return Err(CopyFault::Target(format!(
-                "the backup is damaged: {why}; {USE_INTACT_COPY}"
-            )));
-        }
-        let (transfer, offsets) = (source.transfer.clone(), source.offsets.clone());
-        let fit: bool = self.ask(&[RestoreRequest::Finish { transfer, offsets }])?;
-        if !fit && !source.offsets.is_empty() {
-            self.total.without_offsets.push(source.label.clone());
-        }
-        Ok(())
+        Ok(open)
     }
 
-    /// A message that an earlier restore has handled has no record.
-    fn add(&mut self, message: IndexedMessage, record: Option<&[u8]>) -> Result<(), CopyFault> {
-        let band = |position| Position(position).band();
-        if self
-            .from
-            .is_some_and(|from| band(from) != band(message.position))
+    /// Stores the next batch of the first sources, up to about the size of one large batch. A source without further
+    /// batches moves to `stored`.
+    fn store_round(
+        &mut self,
+        open: &mut VecDeque<BegunSource<'c>>,
+        stored: &mut Vec<&'c MessageSource>,
+    ) -> Result<(), CommandFailure> {
+        let (mut asking, mut requests, mut messages, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
+        while messages < MESSAGES_MAX
+            && bytes < BYTES_MAX
+            && let Some((source, mut steps)) = open.pop_front()
         {
-            self.end_run()?;
+            let Some(mut step) = steps.next_step(self.progress) else {
+                let damage = steps.damage.take();
+                let advice = "repeat the command with an intact copy of the backup, or with --salvage";
+                let fault = damage.map(|why| format!("the backup is damaged: {why}; {advice}"));
+                stored.extend(fault.is_none().then_some(source));
+                self.close((source, steps), fault);
+                continue;
+            };
+            if let Err(why) = self.room.take(step.bytes as u64) {
+                self.close((source, steps), Some(why));
+            } else if step.uploads.is_empty() {
+                (messages, bytes) = (messages + step.messages, bytes + step.bytes);
+                asking.push((source, steps));
+                requests.push(step.request);
+            } else {
+                // The server has room for one upload.
+                step.uploads.push(step.request);
+                let answer = self.link.try_ask(&step.uploads)?;
+                self.take_answer((source, steps), answer, open);
+            }
         }
-        self.from.get_or_insert(message.position);
-        let Some(record) = record else {
-            self.total.earlier += 1;
-            return Ok(());
-        };
-        if self.batch.len() == MESSAGES_MAX || self.batch_bytes + record.len() > BYTES_MAX {
-            self.send()?;
+        let answers = self.link.ask_together(requests)?;
+        for (source, answer) in asking.into_iter().zip(answers).rev() {
+            self.take_answer(source, answer, open);
         }
-        self.batch_bytes += record.len();
-        let record = self.encode(record);
-        self.batch.push(RestoredMessage {
-            position: message.position,
-            message: message.message.as_u64(),
-            record,
-            detail: message.detail,
-        });
         Ok(())
     }
 
-    fn encode(&mut self, record: &[u8]) -> RestoredRecord {
-        if record.len() <= BYTES_MAX {
-            return RestoredRecord::Inline(BASE64_STANDARD.encode(record));
-        }
-        // Commands on other members must not have the same id.
-        let id = getrandom::u64().unwrap_or(std::process::id().into());
-        let offsets = (0..).step_by(BYTES_MAX);
-        for (offset, part) in offsets.zip(record.chunks(BYTES_MAX)) {
-            let bytes = BASE64_STANDARD.encode(part);
-            self.uploads
-                .push(RestoreRequest::Upload { id, offset, bytes });
-        }
-        let bytes = record.len();
-        RestoredRecord::Uploaded { id, bytes }
-    }
-
-    fn end_run(&mut self) -> Result<(), CopyFault> {
-        self.send()?;
-        self.from = None;
-        Ok(())
-    }
-
-    fn send(&mut self) -> Result<(), CopyFault> {
-        let Some(from) = self.from.filter(|_| !self.batch.is_empty()) else {
-            return Ok(());
+    /// Returns the source to the front of `open`, unless its target takes no more.
+    fn take_answer(
+        &mut self,
+        source: BegunSource<'c>,
+        answer: Result<StoredBatch, String>,
+        open: &mut VecDeque<BegunSource<'c>>,
+    ) {
+        let stored = match answer {
+            Ok(stored) => stored,
+            Err(why) => return self.close(source, Some(why)),
         };
-        self.room
-            .check(self.batch_bytes as u64)
-            .map_err(CopyFault::Target)?;
-        let mut requests = std::mem::take(&mut self.uploads);
-        requests.push(RestoreRequest::Store {
-            transfer: self.source.transfer.clone(),
-            from,
-            messages: std::mem::take(&mut self.batch),
-        });
-        self.batch_bytes = 0;
-        let stored: StoredBatch = self.ask(&requests)?;
         self.total.restored += stored.restored;
         self.total.present += stored.present;
         self.total.earlier += stored.earlier;
         self.total.expired += stored.expired;
+        let advice = "make room, or raise the limit, and the same command continues the restore";
         match stored.full {
-            Some(why) => Err(CopyFault::Target(format!(
-                "{why}; make room, or raise the limit, and the same command continues the restore"
-            ))),
-            None => Ok(()),
+            Some(why) => self.close(source, Some(format!("{why}; {advice}"))),
+            None => open.push_front(source),
         }
     }
 
-    fn ask<T: serde::de::DeserializeOwned>(
-        &self,
-        requests: &[RestoreRequest],
-    ) -> Result<T, CopyFault> {
-        let answer = self.link.try_ask(requests).map_err(CopyFault::Server)?;
-        answer.map_err(CopyFault::Target)
+    fn close(&mut self, (source, steps): BegunSource<'c>, fault: Option<String>) {
+        self.total.earlier += steps.earlier;
+        self.total.damaged += steps.damaged;
+        if let Some(why) = fault {
+            self.note_fault(source, &why);
+        }
+    }
+
+    fn finish(&mut self, sources: &[&MessageSource]) -> Result<(), CommandFailure> {
+        let requests = sources.iter().map(|source| RestoreRequest::Finish {
+            transfer: source.transfer.clone(),
+            offsets: source.offsets.clone(),
+        });
+        let answers = self.link.ask_together::<bool>(requests.collect())?;
+        for (source, offsets_fit) in sources.iter().zip(answers) {
+            match offsets_fit {
+                Ok(false) if !source.offsets.is_empty() => {
+                    self.total.without_offsets.push(source.label.clone());
+                }
+                Ok(_) => {}
+                Err(why) => self.note_fault(source, &why),
+            }
+        }
+        Ok(())
+    }
+
+    fn note_fault(&mut self, source: &MessageSource, why: &str) {
+        complain(format_args!("{}: {why}", source.label));
+        self.total.incomplete += 1;
     }
 }

@@ -1,11 +1,12 @@
 //! The requests of a restore to the running server.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use api::answer::ServerStatus;
+use api::answer::{NodeDisk, ServerStatus};
 use api::client::{ControlClient, ControlClientError};
+use api::question;
 use api::request::ControlRequest;
 use api::restore::{RestoreAnswer, RestoreRequest};
 use cli::ServerOptions;
@@ -31,13 +32,32 @@ impl<'s> ServerLink<'s> {
         Ok(ServerLink { server, data_dir })
     }
 
-    pub fn data_dir(&self) -> &Path {
-        &self.data_dir
-    }
-
     pub fn status(&self) -> Option<ServerStatus> {
         let mut client = ControlClient::connect(&self.data_dir).ok()?;
         serde_json::from_value(client.call(&ControlRequest::Status, &mut |_| {}).ok()?).ok()
+    }
+
+    pub fn disks(&self) -> Option<Vec<NodeDisk>> {
+        let mut client = ControlClient::connect(&self.data_dir).ok()?;
+        Some(client.ask(&question::disk()).ok()?.result.nodes)
+    }
+
+    /// Returns the result or the refusal of each request. They must have different targets.
+    pub fn ask_together<T: DeserializeOwned>(
+        &self,
+        requests: Vec<RestoreRequest>,
+    ) -> Result<Vec<Result<T, String>>, CommandFailure> {
+        let mut results: Vec<Option<T>> = Vec::new();
+        if requests.len() > 1 {
+            let together = RestoreRequest::Together(requests.clone());
+            results = self.try_ask(&[together])?.unwrap_or_default();
+        }
+        results.resize_with(requests.len(), || None);
+        let complete = |(result, request): (Option<T>, RestoreRequest)| match result {
+            Some(result) => Ok(Ok(result)),
+            None => self.try_ask(&[request]),
+        };
+        results.into_iter().zip(requests).map(complete).collect()
     }
 
     /// Like [`ServerLink::try_ask`], where a refusal ends the restore.

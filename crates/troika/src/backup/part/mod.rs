@@ -9,6 +9,7 @@ mod link;
 mod room;
 mod selection;
 mod source;
+mod steps;
 
 use std::collections::BTreeSet;
 use std::env::temp_dir;
@@ -30,7 +31,7 @@ use super::directory_writer::SpaceCheck;
 use super::error::BackupError;
 use super::progress::Progress;
 use super::source::OpenSource;
-use copy::CopiedMessages;
+use copy::{CopiedMessages, MessageCopy};
 use link::ServerLink;
 use room::DiskRoom;
 use selection::{BackupPart, PartDefinition, topic_label};
@@ -40,7 +41,7 @@ use source::MessageSource;
 const LISTED_MAX: usize = 20;
 
 #[derive(Args)]
-#[command(group = ArgGroup::new("part").multiple(true).conflicts_with_all(["replace", "hold", "salvage"]))]
+#[command(group = ArgGroup::new("part").multiple(true).conflicts_with_all(["replace", "hold"]))]
 pub struct PartOptions {
     /// Restore only this queue or stream, into the running server
     #[arg(long, value_name = "NAME", group = "part")]
@@ -93,12 +94,11 @@ pub fn restore(
     let link = ServerLink::open(server)?;
     // An archive is not unpacked in the data directory, where it could raise the disk alarm.
     let opened = open(backup).and_then(|it| it.open_read_only(&temp_dir(), space, &Progress::start()));
-    let opened = opened.map_err(BackupError::of_partial_restore)?;
-    let reader = BackupReader::open(opened.dir());
-    let reader = reader.map_err(|error| BackupError::from(error).of_partial_restore())?;
+    let opened = opened?;
+    let reader = BackupReader::open(opened.dir()).map_err(BackupError::from)?;
     let part = BackupPart::select(&reader, options)?;
     let missing_bytes = say_plan(&link, &part, options)?;
-    let room = DiskRoom::new(&link);
+    let mut room = DiskRoom::new(&link);
     room.check(missing_bytes)
         .map_err(|why| format!("nothing was changed: {why}"))?;
     if options.dry_run {
@@ -108,7 +108,7 @@ pub fn restore(
     if !options.yes && has_person() && !agrees("Restore?")? {
         return Err("nothing was changed".to_owned().into());
     }
-    match execute(&link, &room, &reader, &part, options)? {
+    match execute(&link, room, &reader, &part, options)? {
         0 => Ok(()),
         _ => Err("the restore is incomplete".to_owned().into()),
     }
@@ -205,7 +205,7 @@ fn say_plan(
 /// Returns the number of objects and sources that are not restored, or not completely.
 fn execute<'l>(
     link: &'l ServerLink<'l>,
-    room: &'l DiskRoom<'l>,
+    room: DiskRoom<'l>,
     reader: &BackupReader,
     part: &BackupPart,
     options: &PartOptions,
@@ -213,27 +213,22 @@ fn execute<'l>(
     let mut faults = define(link, part, &part.namespace)?
         + define(link, part, &part.policies)?
         + define(link, part, &part.first)?;
-    let (progress, mut total) = (Progress::start(), CopiedMessages::default());
+    let progress = Progress::start();
     progress.step(
         "restoring",
         Some(part.sources.iter().map(|it| it.bytes).sum()),
     );
-    for source in &part.sources {
-        let fault = copy::copy(
-            link,
-            room,
-            reader,
-            source,
-            options.again,
-            &progress,
-            &mut total,
-        )?;
-        if let Some(fault) = fault {
-            complain(format_args!("{}: {fault}", source.label));
-            faults += 1;
-        }
-    }
+    let copy = MessageCopy {
+        link,
+        room,
+        reader,
+        progress: &progress,
+        again: options.again,
+        total: CopiedMessages::default(),
+    };
+    let total = copy.run(&part.sources)?;
     drop(progress);
+    faults += total.incomplete;
     faults += define(link, part, &part.last)? + define(link, part, &part.openings)?;
     say_result(&total);
     Ok(faults)

@@ -1,53 +1,117 @@
-//! Stops a restore before it raises the disk alarm, which would block all publishers.
+//! Stops a restore before it raises the disk alarm on any member, which would block all publishers.
 //!
-//! Caveat: in a cluster, it knows only the disk of this member.
+//! Caveat: a member that does not answer is not checked.
 
-use std::cell::Cell;
+use std::time::{Duration, Instant};
 
-use engine::sizes::preallocated_bytes;
+use api::answer::{DiskState, NodeDisk};
+use engine::sizes::preallocated_bytes_on;
 use indicatif::HumanBytes;
-use store::{Disk, FileDisk};
 
 use super::link::ServerLink;
 
+/// A measurement is expensive. Within this time, only the restore's own bytes are subtracted from the last one.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(2);
+
 pub struct DiskRoom<'l> {
     link: &'l ServerLink<'l>,
+    /// They store no messages.
+    witnesses: Vec<String>,
     /// `None` during an alarm, when the server makes the restore wait, and if the server does not say.
-    alarm_bytes: Cell<Option<u64>>,
+    least: Option<NodeRoom>,
+    measured: Instant,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct NodeRoom {
+    bytes: u64,
+    /// `None` on a single node.
+    member: Option<String>,
 }
 
 impl<'l> DiskRoom<'l> {
     pub fn new(link: &'l ServerLink<'l>) -> DiskRoom<'l> {
-        let alarm_bytes = Cell::new(None);
-        DiskRoom { link, alarm_bytes }
+        let cluster = link.status().and_then(|status| status.cluster);
+        let members = cluster.into_iter().flat_map(|cluster| cluster.members);
+        let witnesses = members.filter(|member| !member.has_data());
+        DiskRoom {
+            link,
+            witnesses: witnesses.map(|member| member.name).collect(),
+            least: None,
+            measured: Instant::now(),
+        }
     }
 
-    /// Fails unless the server can store this many bytes more, and still take the messages of clients.
-    pub fn check(&self, bytes: u64) -> Result<(), String> {
-        if self.room_bytes().is_some_and(|room| bytes <= room) {
+    /// Fails unless each node can store this many bytes more, and still take the messages of clients.
+    pub fn check(&mut self, bytes: u64) -> Result<(), String> {
+        let is_recent = self.measured.elapsed() < MEASUREMENT_AGE_MAX;
+        if !is_recent || self.least.as_ref().is_none_or(|room| room.bytes < bytes) {
+            self.least = least_room(self.link.disks().unwrap_or_default(), &self.witnesses);
+            self.measured = Instant::now();
+        }
+        let Some(room) = self.least.as_ref().filter(|room| room.bytes < bytes) else {
             return Ok(());
-        }
-        // The status is expensive, so it is read only if the known limit does not suffice.
-        let status = self.link.status().filter(|it| !it.disk_alarm);
-        self.alarm_bytes
-            .set(status.map(|it| it.disk_free_limit_bytes));
-        match self.room_bytes() {
-            Some(room) if room < bytes => Err(format!(
-                "the server's disk has room for {}, and {} more could raise the disk alarm; make room, or lower \
-                 limits.disk_free_bytes, and repeat the command",
-                HumanBytes(room),
-                HumanBytes(bytes)
-            )),
-            Some(_) | None => Ok(()),
-        }
+        };
+        Err(format!(
+            "the disk of {} has room for {}, and {} more could raise the disk alarm; make room, or lower \
+             limits.disk_free_bytes, and repeat the command",
+            room.member.as_deref().unwrap_or("the server"),
+            HumanBytes(room.bytes),
+            HumanBytes(bytes)
+        ))
     }
 
-    fn room_bytes(&self) -> Option<u64> {
-        let dir = self.link.data_dir();
-        let kept_bytes = self
-            .alarm_bytes
-            .get()?
-            .saturating_add(preallocated_bytes(dir));
-        Some(FileDisk::new(dir).free_bytes()?.saturating_sub(kept_bytes))
+    /// Like [`DiskRoom::check`], for bytes that are stored next.
+    pub fn take(&mut self, bytes: u64) -> Result<(), String> {
+        self.check(bytes)?;
+        if let Some(room) = &mut self.least {
+            room.bytes -= bytes;
+        }
+        Ok(())
+    }
+}
+
+fn least_room(nodes: Vec<NodeDisk>, witnesses: &[String]) -> Option<NodeRoom> {
+    let room = |NodeDisk { name, disk }| {
+        let is_witness = name.as_ref().is_some_and(|name| witnesses.contains(name));
+        let disk = disk.filter(|disk| !is_witness && disk.state != DiskState::Alarm)?;
+        let free_bytes = disk.free_bytes.saturating_sub(disk.alarm_free_bytes);
+        Some(NodeRoom {
+            bytes: free_bytes.saturating_sub(preallocated_bytes_on(disk.total_bytes)),
+            member: name,
+        })
+    };
+    nodes.into_iter().filter_map(room).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::answer::DiskStatus;
+
+    use super::*;
+
+    #[test]
+    fn the_member_with_data_that_has_the_least_room_counts() {
+        const GB: u64 = 1 << 30;
+        let node = |name: &str, free: Option<u64>, alarm: u64| NodeDisk {
+            name: Some(name.to_owned()),
+            disk: free.map(|free| DiskStatus {
+                total_bytes: 100 * GB,
+                free_bytes: free * GB,
+                alarm_free_bytes: alarm * GB,
+                ..DiskStatus::default()
+            }),
+        };
+        let nodes = vec![
+            node("asked", Some(9), 1),
+            node("tight", Some(20), 18),
+            node("witness", Some(1), 0),
+            node("silent", None, 0),
+        ];
+        let expected = NodeRoom {
+            bytes: 2 * GB - preallocated_bytes_on(100 * GB),
+            member: Some("tight".to_owned()),
+        };
+        assert_eq!(least_room(nodes, &["witness".to_owned()]), Some(expected));
     }
 }

@@ -13,6 +13,7 @@ use broker::streams::StreamTracking;
 use broker::topology::{
     Address, Binding, BindingTarget, Queue, QueueSpec, QueueType, TopologyFact, TopologyScope,
 };
+use control::restore::last_restore;
 use declarations::rocketmq::topic::name_error;
 use engine::backup_reader::BackupReader;
 use gateway::bridges::{SHOVEL, UPSTREAM};
@@ -516,7 +517,15 @@ impl<'r> PartSelection<'r> {
         offsets: Range<u64>,
     ) -> MessageSource {
         let (messages, bytes) = index.measure(self.reader);
+        let (node, namespace) = (self.reader.node(), self.scope.namespace());
         let transfer = RestoreTransfer {
+            last_restore: match index {
+                SourceIndex::Queue(id) => last_restore(node, namespace, Destination::Queue(id)),
+                SourceIndex::Partition(id) => {
+                    last_restore(node, namespace, Destination::Partition(id))
+                }
+                SourceIndex::Retained(_) | SourceIndex::Delayed { .. } => 0,
+            },
             vhost: self.part.vhost.clone(),
             target,
             node: format!("{:x}", self.reader.identity()),
