@@ -61,8 +61,11 @@ pub(crate) fn copy(disk: &dyn Disk, from: &str, to: &str) -> Result<(), StoreErr
     let source = disk.open(from).map_err(StoreError::io(from, "open"))?;
     let copy = disk.create(to).map_err(StoreError::io(to, "create"))?;
     let length = source.len().map_err(StoreError::io(from, "measure"))?;
-    copy.allocate(length)
-        .map_err(StoreError::io(to, "allocate"))?;
+    // Linux refuses to allocate nothing.
+    if length > 0 {
+        copy.allocate(length)
+            .map_err(StoreError::io(to, "allocate"))?;
+    }
     let mut bytes = vec![0; COPY_BYTES];
     let mut offset = 0;
     loop {
