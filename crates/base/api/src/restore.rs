@@ -126,7 +126,8 @@ pub struct RestoreTransfer {
     /// The id of the queue, topic or exchange in the backup. For delayed messages, that of their virtual host.
     pub source: u64,
     /// The log index at which a restore has last added to the source before the backup, or 0. Backups with different
-    /// values can have the same message at different positions.
+    /// values can have the same message at different positions. For delayed messages, which restores under several
+    /// labels can add, it is the last index of the backup.
     #[serde(default)]
     pub last_restore: u64,
     /// From the first to the next offset of a stream or partition in the backup.

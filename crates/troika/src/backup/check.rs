@@ -22,6 +22,9 @@ fn damaged(dir: &Path, damage: impl ToString) -> BackupError {
 fn open(dir: &Path, disk: Arc<dyn Disk>) -> Result<OfflineDataDir, BackupError> {
     let mut directory = OfflineDataDir::inspect(dir, disk)?;
     match directory.take_refusal() {
+        Some(EngineError::Store(damage)) if damage.is_corrupt() => {
+            Err(damaged(dir, cause_in(dir, &damage)))
+        }
         Some(refusal) => Err(refusal.within(dir).into()),
         None => Ok(directory),
     }

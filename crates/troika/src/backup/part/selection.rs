@@ -524,7 +524,8 @@ impl<'r> PartSelection<'r> {
                 SourceIndex::Partition(id) => {
                     last_restore(node, namespace, Destination::Partition(id))
                 }
-                SourceIndex::Retained(_) | SourceIndex::Delayed { .. } => 0,
+                SourceIndex::Retained(_) => 0,
+                SourceIndex::Delayed { .. } => node.applied().0,
             },
             vhost: self.part.vhost.clone(),
             target,
