@@ -386,7 +386,11 @@ impl BenchPlan {
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
-            let by_name = [BenchSubject::Backlog, BenchSubject::Backup, BenchSubject::Peer];
+            let by_name = [
+                BenchSubject::Backlog,
+                BenchSubject::Backup,
+                BenchSubject::Peer,
+            ];
             plan.subjects
                 .retain(|subject| subject.is_documented() && !by_name.contains(subject));
         }

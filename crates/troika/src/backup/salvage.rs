@@ -174,7 +174,12 @@ fn copy_readable(
 }
 
 /// `fault` is a reason to think that the log lacks its end.
-fn repair(dir: &Path, subject: RepairSubject, fault: Option<String>, progress: &Progress) -> Result<(), BackupError> {
+fn repair(
+    dir: &Path,
+    subject: RepairSubject,
+    fault: Option<String>,
+    progress: &Progress,
+) -> Result<(), BackupError> {
     let warning = fault.map(|fault| {
         format!(
             "the copy may lack the newest messages and changes, also of users and permissions: {fault}"

@@ -63,7 +63,8 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         return inspect_directory(dir, options, &config);
     }
     if options.repair {
-        let text = "an archive is not repaired in place; `troika restore --salvage` saves what is intact";
+        let text =
+            "an archive is not repaired in place; `troika restore --salvage` saves what is intact";
         return Err(text.into());
     }
     let unpacked = backup::unpack_archive(dir)?;

@@ -289,11 +289,17 @@ fn many_queues_are_restored_together_and_a_full_one_stops_no_other() {
     }
     done(dir, "backup copy");
     done(dir, "vhost add trial");
-    done(dir, "queue declare q5 --vhost trial --argument x-max-length=1");
+    done(
+        dir,
+        "queue declare q5 --vhost trial --argument x-max-length=1",
+    );
     let words = "restore copy --vhost / --as trial";
     says(&fails(dir, words, 1), &["\"q5\": the queue has reached"]);
     done(dir, "queue delete q5 --vhost trial");
-    says(&done(dir, words), &[&format!("restored {} mess", before[5])]);
+    says(
+        &done(dir, words),
+        &[&format!("restored {} mess", before[5])],
+    );
     let queues = json(dir, "list queues --vhost trial");
     for (name, count) in names.iter().zip(before) {
         assert_eq!(row(&queues, "name", name)["ready"], count, "{name}");
@@ -488,7 +494,8 @@ fn a_topic_refuses_producers_until_its_restore_ends() {
     released_members::until(dir, "status", |status| status["disk_alarm"] == false);
     assert_eq!(send_with_old_route(dir), 16);
     says(&fails(dir, "send events --body new", 1), &["accepts no"]);
-    let publish = r#"{"routing_key":"","payload":"amqp","payload_encoding":"string","properties":{}}"#;
+    let publish =
+        r#"{"routing_key":"","payload":"amqp","payload_encoding":"string","properties":{}}"#;
     let route = "/exchanges/%2F/events/publish";
     let by_amqp = || http::call(api, http::GUEST, "POST", route, publish);
     says(&by_amqp().body, &["internal exchange"]);

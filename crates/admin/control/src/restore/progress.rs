@@ -116,7 +116,12 @@ impl RestoreProgress {
 
     /// Records that `range` is handled. `received_ms` has the time of each of its messages that is stored. `applied` is
     /// the last applied log entry.
-    pub fn handled(&self, range: Range<u64>, received_ms: &[u64], applied: Index) -> BookmarkChange {
+    pub fn handled(
+        &self,
+        range: Range<u64>,
+        received_ms: &[u64],
+        applied: Index,
+    ) -> BookmarkChange {
         let stored = received_ms.len() as u64;
         let ranges = self.ranges();
         let continues = |known: &Range<u64>| (known.start..=known.end).contains(&range.start);
@@ -156,7 +161,8 @@ impl RestoreProgress {
 
     fn origins(&self) -> Vec<StoredOrigin> {
         let origin = |number| {
-            let [id, last_restore, stored_at, first, last] = self.origin_keys(number).map(|key| self.value(key));
+            let [id, last_restore, stored_at, first, last] =
+                self.origin_keys(number).map(|key| self.value(key));
             Some(StoredOrigin {
                 version: SourceVersion {
                     id: id?,

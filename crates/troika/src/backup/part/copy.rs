@@ -98,7 +98,8 @@ impl<'c> MessageCopy<'c> {
         {
             let Some(mut step) = steps.next_step(self.progress) else {
                 let damage = steps.damage.take();
-                let advice = "repeat the command with an intact copy of the backup, or with --salvage";
+                let advice =
+                    "repeat the command with an intact copy of the backup, or with --salvage";
                 let fault = damage.map(|why| format!("the backup is damaged: {why}; {advice}"));
                 stored.extend(fault.is_none().then_some(source));
                 self.close((source, steps), fault);

@@ -93,7 +93,8 @@ pub fn restore(
     options.check_single()?;
     let link = ServerLink::open(server)?;
     // An archive is not unpacked in the data directory, where it could raise the disk alarm.
-    let opened = open(backup).and_then(|it| it.open_read_only(&temp_dir(), space, &Progress::start()));
+    let opened =
+        open(backup).and_then(|it| it.open_read_only(&temp_dir(), space, &Progress::start()));
     let opened = opened?;
     let reader = BackupReader::open(opened.dir()).map_err(BackupError::from)?;
     let part = BackupPart::select(&reader, options)?;

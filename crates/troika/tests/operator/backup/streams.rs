@@ -144,7 +144,8 @@ fn an_archive_is_inspected_and_a_directory_with_its_name_is_explained() {
     shell(dir, "$0 inspect a.tar > said && grep orders said");
     flip(&dir.join("a.tar"), b"4711");
     for flags in ["", "--repair"] {
-        let inspect = format!("! $0 inspect a.tar {flags} 2> said && grep 'restore --salvage' said");
+        let inspect =
+            format!("! $0 inspect a.tar {flags} 2> said && grep 'restore --salvage' said");
         shell(dir, &inspect);
     }
 }
