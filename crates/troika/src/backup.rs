@@ -8,6 +8,7 @@
 //! - Either command can be killed at any point. Its [mark](engine::copy_marks) then stops a server from using the
 //!   files, and repeating the command completes it.
 
+mod archive_output;
 mod check;
 mod completion;
 mod create;
@@ -22,8 +23,10 @@ mod restore;
 mod salvage;
 mod source;
 
+use std::env::temp_dir;
 use std::io::{IsTerminal, stdout};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use cli::ServerOptions;
@@ -35,11 +38,13 @@ use terminal::say::{complain, complain_plainly, say};
 
 use crate::hold;
 use create::{Backup, BackupSummary};
+use directory_writer::SpaceCheck;
 use error::BackupError;
 use held::{HeldBackup, WithoutLeader};
+use listed_disk::ListedDisk;
 use progress::Progress;
-use restore::{Destination, PresentData};
-use source::{OpenSource, Source};
+use restore::{Destination, PresentData, REPLACED};
+use source::{OpenSource, OpenedBackup, Source};
 
 /// Copy the data of the running server to another directory, or write it as an archive
 ///
@@ -66,6 +71,25 @@ pub struct BackupOptions {
     /// If the files of a single node are damaged: copy what is intact, and say what is lost
     #[arg(long, conflicts_with = "since")]
     salvage: bool,
+    #[command(flatten)]
+    space: SpaceOption,
+}
+
+#[derive(Args)]
+struct SpaceOption {
+    /// Copy even if the disk seems too small, as on a file system that compresses
+    #[arg(long)]
+    no_space_check: bool,
+}
+
+impl SpaceOption {
+    fn check(&self) -> SpaceCheck {
+        if self.no_space_check {
+            SpaceCheck::Off
+        } else {
+            SpaceCheck::On
+        }
+    }
 }
 
 /// Restore a backup while the server is stopped, or one queue, topic or virtual host while it runs
@@ -92,6 +116,8 @@ pub struct RestoreOptions {
     #[arg(long)]
     salvage: bool,
     #[command(flatten)]
+    space: SpaceOption,
+    #[command(flatten)]
     part: part::PartOptions,
 }
 
@@ -112,6 +138,11 @@ pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
         complain_plainly(&line);
     } else {
         say!("{line}");
+    }
+    if has_archive_name(&options.target) {
+        complain(format_args!(
+            "{target} is a directory; `troika backup - > {target}` would write a tar archive"
+        ));
     }
     for warning in summary.warnings {
         complain(format_args!("warning: {warning}"));
@@ -141,22 +172,33 @@ fn make_backup(options: &BackupOptions, data_dir: &Path) -> Result<BackupSummary
     };
     let progress = Progress::start();
     let held = HeldBackup::begin(data_dir, without_leader)?;
-    if options.salvage && held.begun.end.is_some() {
+    let is_member = held.begun.end.is_some();
+    if options.salvage && is_member {
         let text = "--salvage is for a single node; in a cluster, back up an undamaged member";
         return Err(BackupError::Usage(text));
     }
+    let mut disk = ListedDisk::new(data_dir, &held.files);
+    if !is_member {
+        disk = disk.passing_damage();
+    }
     let backup = Backup {
+        disk: Arc::new(disk),
         salvages: options.salvage,
         data_dir,
         held: &held,
         alarm_bytes: alarm_bytes(options.config.as_deref()),
+        space: options.space.check(),
         progress: &progress,
     };
-    let mut summary = if is_stream {
-        backup.stream()?
+    let made = if is_stream {
+        backup.stream()
     } else {
-        backup.write_directory(&options.target, options.since.as_deref())?
+        backup.write_directory(&options.target, options.since.as_deref())
     };
+    let mut summary = made.map_err(|error| match error.damage() {
+        Some(damage) if is_member => BackupError::DamagedMember(damage),
+        Some(_) | None => error,
+    })?;
     if let Some(why) = &held.begun.incomplete {
         let warning = format!("{why}, so the backup may lack confirmed messages");
         summary.warnings.push(warning);
@@ -174,7 +216,8 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     };
     if options.part.is_chosen() {
         let server = ServerOptions::local(options.data_dir, options.config);
-        return part::restore(&options.backup, open, &server, &options.part);
+        let space = options.space.check();
+        return part::restore(&options.backup, open, space, &server, &options.part);
     }
     let data_dir = ServerOptions::local(options.data_dir, options.config.clone()).data_dir()?;
     let config = hold::next_config(options.config.as_deref());
@@ -185,9 +228,16 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
         } else {
             PresentData::Refuse
         },
-        alarm_bytes: config.limits.disk_free_bytes,
+        space: options.space.check(),
     };
-    let source = open(&options.backup)?;
+    let source = open(&options.backup).inspect_err(|_| {
+        if !data_dir.join("node").exists() {
+            complain(format_args!(
+                "nothing was restored, so a server in {} would have no data",
+                data_dir.display()
+            ));
+        }
+    })?;
     let progress = Progress::start();
     let bytes = restore::restore(source, &destination, &progress, &mut |draft, _| {
         if options.hold {
@@ -199,15 +249,45 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     hold::report(&data_dir, &config);
     let shown = data_dir.display();
     say!("verified and restored {bytes} bytes in {shown}; start the server now");
-    let working_bytes = destination.working_bytes();
-    let free_bytes = FileDisk::new(&data_dir).free_bytes();
-    if let Some(free_bytes) = free_bytes.filter(|free| *free < working_bytes) {
-        let (free, needed) = (DecimalBytes(free_bytes), DecimalBytes(working_bytes));
-        complain(format_args!(
-            "warning: the disk has {free} left, and the server needs {needed} to take new messages"
-        ));
-    }
+    warn_of_little_space(&data_dir, &config);
     Ok(())
+}
+
+fn warn_of_little_space(data_dir: &Path, config: &ServerConfig) {
+    let preallocated_bytes = engine::sizes::preallocated_bytes(data_dir);
+    let needed_bytes = preallocated_bytes.saturating_add(config.limits.disk_free_bytes);
+    let free_bytes = FileDisk::new(data_dir).free_bytes();
+    let Some(free_bytes) = free_bytes.filter(|free| *free < needed_bytes) else {
+        return;
+    };
+    let (free, needed) = (DecimalBytes(free_bytes), DecimalBytes(needed_bytes));
+    let replaced = data_dir.join(REPLACED);
+    let remedy = if replaced.exists() {
+        format!("; move or delete the old data in {}", replaced.display())
+    } else {
+        String::new()
+    };
+    complain(format_args!(
+        "warning: the disk has {free} left, and the server needs {needed} to take new messages{remedy}"
+    ));
+}
+
+/// Verifies an archive, and unpacks it into a temporary folder.
+pub fn unpack_archive(path: &Path) -> Result<OpenedBackup, String> {
+    let opened = Source::open(path);
+    let opened =
+        opened.and_then(|it| it.open_read_only(&temp_dir(), SpaceCheck::On, &Progress::start()));
+    opened.map_err(|error| match error.damage() {
+        Some(damage) => format!("{damage}; `troika restore --salvage` saves what is intact"),
+        None => error.to_string(),
+    })
+}
+
+fn has_archive_name(path: &Path) -> bool {
+    let name = path.to_string_lossy();
+    [".tar", ".tar.gz", ".tgz"]
+        .iter()
+        .any(|ending| name.ends_with(ending))
 }
 
 /// Whether the path stands for standard input or output.

@@ -3,7 +3,8 @@
 //! One pass reads each file, verifies its log entries, computes its checksum and writes it. Meanwhile another thread
 //! checks that a server would start with these files. The node id is written only after both have succeeded.
 //!
-//! A damaged segment of a single node is copied as it is, and [accepted](accept_damage) if it costs nothing more.
+//! A damaged segment of a single node is copied as far as it can be read, and [accepted](accept_damage) if it costs
+//! nothing more. Otherwise the backup fails, and tells the server, which contains the damage for the next one.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,10 +19,12 @@ use std::{panic, thread};
 use config::earlier_dialect;
 use engine::copy_marks::{BACKUP_UNFINISHED, MANIFEST};
 use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk, StoreError};
+use terminal::say::complain;
 use troika::backup_format::{ArchiveWriter, FileSum, LogEnd, Manifest, is_listable};
 
+use super::archive_output::ArchiveOutput;
 use super::check::{accept_damage, check_start, finish_log};
-use super::directory_writer::{DirectoryWriter, Reserve, remove_entries};
+use super::directory_writer::{DirectoryWriter, SpaceCheck, remove_entries};
 use super::earlier::EarlierBackup;
 use super::error::{BackupError, io_error, store_error};
 use super::held::HeldBackup;
@@ -32,8 +35,10 @@ use super::progress::Progress;
 pub struct Backup<'a> {
     pub data_dir: &'a Path,
     pub held: &'a HeldBackup,
+    pub disk: Arc<ListedDisk>,
     /// The server's disk alarm begins below this free space.
     pub alarm_bytes: u64,
+    pub space: SpaceCheck,
     pub progress: &'a Progress,
     /// The copy is repaired, and not refused, if the files are damaged.
     pub salvages: bool,
@@ -49,7 +54,7 @@ pub struct BackupSummary {
 
 enum Output<'a> {
     Directory(&'a mut DirectoryWriter),
-    Archive(&'a mut ArchiveWriter<File>),
+    Archive(&'a mut ArchiveWriter<ArchiveOutput>),
 }
 
 impl Output<'_> {
@@ -77,10 +82,10 @@ impl Backup<'_> {
         let metadata = out.metadata().map_err(BackupError::Output)?;
         let (bytes, made_seconds) = (self.bytes()?, now_seconds());
         if metadata.is_file() && self.shares_disk(&metadata) {
-            self.reserve(&metadata).check(self.data_dir, bytes)?;
+            self.space.check(self.data_dir, bytes)?;
+            self.warn_of_alarm(bytes);
         }
-        let synced = out.try_clone().map_err(BackupError::Output)?;
-        let begun = ArchiveWriter::begin(out, made_seconds, bytes);
+        let begun = ArchiveWriter::begin(ArchiveOutput::new(out), made_seconds, bytes);
         let mut writer = begun.map_err(BackupError::Output)?;
         let mut summary = BackupSummary::default();
         let files = self.copy(Output::Archive(&mut writer), None, &mut summary)?;
@@ -89,11 +94,9 @@ impl Backup<'_> {
             end: self.end(),
             files,
         };
-        writer.finish(&manifest).map_err(BackupError::Output)?;
-        if metadata.is_file() {
-            self.progress.step("syncing", None);
-            synced.sync_all().map_err(BackupError::Output)?;
-        }
+        self.progress.step("syncing", None);
+        let finished = writer.finish(&manifest).and_then(|mut out| out.finish());
+        finished.map_err(BackupError::Output)?;
         Ok(summary)
     }
 
@@ -119,17 +122,21 @@ impl Backup<'_> {
         let opened = since.map(|since| EarlierBackup::open(since, target));
         let mut earlier = opened.and_then(|it| it.map_err(|why| summary.warnings.push(why)).ok());
         let metadata = fs::metadata(target).map_err(io_error(target))?;
-        let mut writer = DirectoryWriter::new(target, self.reserve(&metadata))?;
+        let mut writer = DirectoryWriter::new(target, self.space)?;
+        let shared = self.linkable().iter();
+        let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
+        let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
+        let new_bytes = self.bytes()?.saturating_sub(shared_bytes);
+        writer.check_space(new_bytes)?;
+        if self.shares_disk(&metadata) {
+            self.warn_of_alarm(new_bytes);
+        }
         let files = if self.salvages {
             summary.copied_bytes = self.salvage(target, writer)?;
             let mark = earlier_dialect::comes_from_it(self.data_dir)
                 .then(|| (earlier_dialect::MARK.to_owned(), FileSum::default()));
             self.finished_sums(target, mark.into_iter().collect())?
         } else {
-            let shared = self.linkable().iter();
-            let shared = shared.filter(|file| earlier.as_ref().is_some_and(|it| it.may_have(file)));
-            let shared_bytes: u64 = shared.map(|file| file.bytes).sum();
-            writer.check_space(self.bytes()?.saturating_sub(shared_bytes))?;
             let output = Output::Directory(&mut writer);
             let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
             summary.warnings.extend(earlier.and_then(|it| it.warning()));
@@ -167,14 +174,15 @@ impl Backup<'_> {
         let Some((node, files)) = held.files.split_last() else {
             return Ok(sums);
         };
-        let (listed, end) = (Arc::new(ListedDisk::new(data_dir, &held.files)), self.end());
+        let (listed, end) = (Arc::clone(&self.disk), self.end());
         let linkable = self.linkable().len();
-        let mut damage = Vec::new();
+        let (mut damage, mut damaged_places) = (Vec::new(), Vec::new());
         let copied = thread::scope(|scope| {
             let check = scope.spawn(move || check_start(data_dir, listed, end));
             for (place, file) in files.iter().enumerate() {
                 let earlier = earlier.as_deref_mut().filter(|_| place < linkable);
                 let (sum, passed) = self.transfer(file, &mut output, earlier, summary)?;
+                damaged_places.extend(passed.is_some().then_some(place));
                 damage.extend(passed);
                 sums.insert(file.name.clone(), sum);
                 // The check opens each segment, too, and damaged ones are read again.
@@ -188,10 +196,27 @@ impl Backup<'_> {
         });
         // If the server has ended the backup, that explains a missing or changed file.
         held.release(files.len())?;
-        summary.warnings.extend(copied?);
+        let warning = copied.map_err(|error| self.report_damage(error, damaged_places))?;
+        summary.warnings.extend(warning);
         let (sum, _) = self.transfer(node, &mut output, None, summary)?;
         sums.insert(node.name.clone(), sum);
         Ok(sums)
+    }
+
+    /// `places` are those of the damaged segments.
+    fn report_damage(&self, error: BackupError, mut places: Vec<usize>) -> BackupError {
+        let Some(damage) = error.damage().filter(|_| self.end() == LogEnd::Open) else {
+            return error;
+        };
+        if places.is_empty() {
+            // Any other file makes the server write a checkpoint.
+            places.push(self.held.files.len() - 1);
+        }
+        let mut places = places.into_iter();
+        match places.try_for_each(|place| self.held.report_damage(place)) {
+            Ok(()) => BackupError::NewDamage(damage),
+            Err(_) => error,
+        }
     }
 
     /// Links or copies one file. Returns its sum, and its first damage.
@@ -204,11 +229,11 @@ impl Backup<'_> {
     ) -> Result<(FileSum, Option<StoreError>), BackupError> {
         let data_dir = self.data_dir;
         let open = || {
-            let disk = ReadOnlyDisk::new(data_dir);
+            let disk = &*self.disk;
             let opened = match self.end() {
                 // Another member has what this one lacks.
-                LogEnd::Member(_) => BackupFileReader::verifying(&disk, file),
-                LogEnd::Open | LogEnd::Sealed => BackupFileReader::passing_damage(&disk, file),
+                LogEnd::Member(_) => BackupFileReader::verifying(disk, file),
+                LogEnd::Open | LogEnd::Sealed => BackupFileReader::passing_damage(disk, file),
             };
             opened.map_err(store_error(data_dir))
         };
@@ -274,15 +299,15 @@ impl Backup<'_> {
     /// The size of all files.
     fn bytes(&self) -> Result<u64, BackupError> {
         let size = |file: &BackupFile| {
-            let path = self.data_dir.join(&file.name);
-            let metadata = fs::metadata(&path).map_err(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => BackupError::Damaged {
+            let length = self.disk.open(&file.name).and_then(|file| file.len());
+            length.or_else(|error| match error.kind() {
+                std::io::ErrorKind::NotFound if self.salvages => Ok(0),
+                std::io::ErrorKind::NotFound => Err(BackupError::Damaged {
                     path: self.data_dir.into(),
                     damage: format!("{:?} is missing", file.name),
-                },
-                _ => io_error(&path)(error),
-            })?;
-            Ok(metadata.len().min(file.bytes))
+                }),
+                _ => Err(io_error(&self.data_dir.join(&file.name))(error)),
+            })
         };
         self.held.files.iter().map(size).sum()
     }
@@ -295,14 +320,14 @@ impl Backup<'_> {
         fs::metadata(self.data_dir).is_ok_and(|data| data.dev() == target.dev())
     }
 
-    /// A backup on the server's own disk must not cause the disk alarm.
-    fn reserve(&self, target: &fs::Metadata) -> Reserve {
-        if !self.shares_disk(target) {
-            return Reserve::NONE;
-        }
-        Reserve {
-            bytes: self.alarm_bytes,
-            advice: "a backup on the server's disk would block its publishers, so choose another disk",
+    /// For a backup of this size on the server's own disk. The operator can still stop it.
+    fn warn_of_alarm(&self, bytes: u64) {
+        let free_bytes = FileDisk::new(self.data_dir).free_bytes();
+        if free_bytes.is_some_and(|free| free.saturating_sub(bytes) < self.alarm_bytes) {
+            complain(format_args!(
+                "warning: this backup leaves less than limits.disk_free_bytes on the server's disk, so \
+                 publishers are blocked until you move it to another disk"
+            ));
         }
     }
 }

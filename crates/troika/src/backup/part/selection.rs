@@ -13,6 +13,7 @@ use broker::streams::StreamTracking;
 use broker::topology::{
     Address, Binding, BindingTarget, Queue, QueueSpec, QueueType, TopologyFact, TopologyScope,
 };
+use control::restore::last_restore;
 use declarations::rocketmq::topic::name_error;
 use engine::backup_reader::BackupReader;
 use gateway::bridges::{SHOVEL, UPSTREAM};
@@ -61,8 +62,7 @@ impl BackupPart {
             options.vhost.first().map_or("/", String::as_str),
         );
         let missing = |kind: &str, name: &str| {
-            let advice = "`troika inspect` lists the contents of a directory, or of an archive that `tar` has unpacked";
-            format!("the backup has no {kind} \"{name}\"; {advice}")
+            format!("the backup has no {kind} \"{name}\"; `troika inspect` lists its contents")
         };
         let namespace = topology.namespace(vhost);
         let scope = topology.scope(namespace.ok_or_else(|| missing("virtual host", vhost))?.id);
@@ -517,7 +517,16 @@ impl<'r> PartSelection<'r> {
         offsets: Range<u64>,
     ) -> MessageSource {
         let (messages, bytes) = index.measure(self.reader);
+        let (node, namespace) = (self.reader.node(), self.scope.namespace());
         let transfer = RestoreTransfer {
+            last_restore: match index {
+                SourceIndex::Queue(id) => last_restore(node, namespace, Destination::Queue(id)),
+                SourceIndex::Partition(id) => {
+                    last_restore(node, namespace, Destination::Partition(id))
+                }
+                SourceIndex::Retained(_) => 0,
+                SourceIndex::Delayed { .. } => node.applied().0,
+            },
             vhost: self.part.vhost.clone(),
             target,
             node: format!("{:x}", self.reader.identity()),

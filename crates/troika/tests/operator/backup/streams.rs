@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::{flip, served, server_with, shell};
-use crate::control::{bench, done, fails, troika};
+use crate::control::{bench, done, fails, troika, warnings};
 use crate::server::OperatorServer;
 
 /// Returns the archive of the server in `dir`.
@@ -78,6 +78,9 @@ fn a_backup_that_fails_leaves_nothing_that_looks_whole() {
     let refusal = fails(&dir.join("other"), "restore ../failed.tar", 1);
     assert!(refusal.contains("cut short"), "{refusal}");
 
+    // The server now knows the first damage.
+    done(dir, "send queue://orders --body 4712");
+    flip(&dir.join("data/log/0000000002.log"), b"4712");
     assert!(fails(dir, "backup copy", 1).contains("is damaged at offset"));
     assert_eq!(fs::read_dir(dir.join("copy")).unwrap().count(), 0);
 }
@@ -112,4 +115,37 @@ fn a_killed_backup_blocks_no_other_one() {
     server.process.end();
     done(dir, "restore copy --replace");
     assert_eq!(served(dir), [1]);
+}
+
+#[test]
+fn a_backup_in_a_directory_named_dash_is_restored_unless_an_archive_comes() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 1..=1);
+    done(dir, "backup ./-");
+    done(dir, "send queue://orders --body 2");
+    shell(
+        dir,
+        "$0 restore - --data-dir old/data < /dev/null \
+         && $0 backup - --data-dir data | $0 restore - --data-dir new/data",
+    );
+    assert_eq!(served(&dir.join("old")), [1]);
+    assert_eq!(served(&dir.join("new")), [1, 2]);
+}
+
+#[test]
+fn an_archive_is_inspected_and_a_directory_with_its_name_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = server_with(dir, 4711..=4711);
+    assert!(warnings(dir, "backup b.tar").contains("`troika backup - > b.tar`"));
+    assert!(dir.join("b.tar/node").exists());
+    fs::write(dir.join("a.tar"), archive(dir)).unwrap();
+    shell(dir, "$0 inspect a.tar > said && grep orders said");
+    flip(&dir.join("a.tar"), b"4711");
+    for flags in ["", "--repair"] {
+        let inspect =
+            format!("! $0 inspect a.tar {flags} 2> said && grep 'restore --salvage' said");
+        shell(dir, &inspect);
+    }
 }
