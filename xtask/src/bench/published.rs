@@ -4,7 +4,7 @@ use super::{BenchSubject, report};
 
 /// Shorter than the defaults, so that the speed of the machine drifts less between the tables.
 #[rustfmt::skip]
-const FLAGS: [(BenchSubject, &str); 13] = [
+const FLAGS: [(BenchSubject, &str); 14] = [
     (BenchSubject::Amqp, "--starts 1 --rounds 5 --seconds 5"),
     (BenchSubject::Openwire, "--starts 1 --rounds 5 --seconds 5"),
     (BenchSubject::Rocketmq, "--starts 1 --rounds 3 --seconds 10"),
@@ -17,6 +17,7 @@ const FLAGS: [(BenchSubject, &str); 13] = [
     (BenchSubject::Memory, "--rounds 1"),
     (BenchSubject::Failover, "--rounds 6"),
     (BenchSubject::Latency, "--starts 1 --rounds 1 --seconds 20"),
+    (BenchSubject::Cloud, "--rounds 3"),
     (BenchSubject::Backup, "--rounds 3"),
 ];
 

@@ -17,7 +17,8 @@ section! {
         /// which has 100 MB in OpenWire.
         unread_bytes: usize = 101 << 20, range(1..), unit("bytes");
         /// No client is read while this much waits to be written to disk.
-        /// Publishers to durable queues wait from half of it. At most an eighth of the memory limit applies.
+        /// The heaviest publishers to durable queues wait from a third of it, or
+        /// [earlier on a slow disk](../operate/sizing.md#the-speed-of-the-disk). At most an eighth of the memory limit applies.
         unsynced_bytes: usize = 64 << 20, range(1..), unit("bytes");
         /// Under steady traffic, a [sync may wait](../decisions/group-commit.md) this long for more messages. The value
         /// 0 gives the lowest latency, and costs more CPU time.

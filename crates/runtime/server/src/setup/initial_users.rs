@@ -367,10 +367,14 @@ impl InitialUsers<'_> {
         matches!(self.history, UserHistory::SameSettings)
     }
 
-    /// Whether commands have created a user, and `guest` has ended.
+    /// Whether commands have created a user, and `guest` has ended. That may also have been so if all users are gone,
+    /// as after the loss of the checkpoints.
     fn is_secured(&self) -> bool {
         let mut users = self.topology.users();
-        !has_open_guest(self.topology) && users.any(|user| user.origin == UserOrigin::Runtime)
+        let has_lost_all = self.topology.user_count() == 0 && self.topology.has_had_users();
+        has_lost_all
+            || !has_open_guest(self.topology)
+                && users.any(|user| user.origin == UserOrigin::Runtime)
     }
 }
 
