@@ -334,7 +334,11 @@ fn a_lost_end_brings_back_no_deleted_user_before_the_repair() {
     server.says("has changed a user or a permission");
     server.says("--repair");
     drop(server);
-    let said = done(dir, "inspect data --repair --yes");
+    let mut repair = Command::new(env!("CARGO_BIN_EXE_troika"));
+    let repair = repair
+        .current_dir(dir)
+        .args(["inspect", "data", "--repair", "--yes"]);
+    let said = String::from_utf8(repair.output().unwrap().stdout).unwrap();
     assert!(
         said.contains("ACCESS MAY BE BACK") && said.contains("former"),
         "{said}"
