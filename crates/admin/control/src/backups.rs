@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use api::answer::{BackupFileRow, BegunBackup};
 use api::json::to_json;
 use api::request::{BackupRequest, ControlRequest};
-use broker::id::Millis;
+use broker::id::{Index, Millis};
 use engine::backup::{BackupRefusal, ReadTicket};
 use engine::{BrokerEngine, EngineRole};
 use serde_json::{Value, json};
@@ -112,7 +112,7 @@ fn begin(
 fn catch_up(handle: &ControlHandle) -> Result<Option<&'static str>, ControlError> {
     let began = Instant::now();
     let (ticket, election_timeout) = match handle.ask(AskReadIndex)? {
-        ReadStart::Single => return Ok(None),
+        ReadStart::Single(last) => return await_sync(handle, last),
         ReadStart::Witness => {
             return Err(ControlError::Refused(BackupRefusal::Witness.to_string()));
         }
@@ -140,10 +140,26 @@ fn catch_up(handle: &ControlHandle) -> Result<Option<&'static str>, ControlError
     }
 }
 
+/// A single node confirms transient messages, and applies acknowledgements, before it syncs them.
+fn await_sync(handle: &ControlHandle, last: Index) -> Result<Option<&'static str>, ControlError> {
+    let began = Instant::now();
+    // A full disk refuses the backup.
+    while !ask(handle, move |engine, _| {
+        engine.sync_up_to(last) || engine.disk_full()
+    })? {
+        if began.elapsed() >= WAIT_MAX {
+            return Ok(Some("the disk does not answer"));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(None)
+}
+
 struct AskReadIndex;
 
 enum ReadStart {
-    Single,
+    /// With the last log entry.
+    Single(Index),
     NoMember,
     Witness,
     /// With the election time-out.
@@ -162,7 +178,9 @@ impl LoopQuery for AskReadIndex {
         let ticket = engine.with_replica(|replica, _| replica.ask_read_index());
         match ticket.zip(view.config.cluster.as_ref()) {
             Some((ticket, cluster)) => ReadStart::Asked(ticket, cluster.election_timeout()),
-            None if engine.role() == EngineRole::Single => ReadStart::Single,
+            None if engine.role() == EngineRole::Single => {
+                ReadStart::Single(engine.log_progress().written)
+            }
             None => ReadStart::NoMember,
         }
     }

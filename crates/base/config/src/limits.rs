@@ -18,7 +18,8 @@ section! {
         unread_bytes: usize = 101 << 20, range(1..), unit("bytes");
         /// No client is read while this much waits to be written to disk.
         /// The heaviest publishers to durable queues wait from a third of it, or
-        /// [earlier on a slow disk](../operate/sizing.md#the-speed-of-the-disk). At most an eighth of the memory limit applies.
+        /// [earlier on a slow disk](../operate/sizing.md#the-speed-of-the-disk).
+        /// At most an eighth of the memory limit applies.
         unsynced_bytes: usize = 64 << 20, range(1..), unit("bytes");
         /// Under steady traffic, a [sync may wait](../decisions/group-commit.md) this long for more messages. The value
         /// 0 gives the lowest latency, and costs more CPU time.

@@ -20,7 +20,7 @@ use crate::refusals::RETRY_PAUSE;
 use crate::sync_pacer::SyncPacer;
 use crate::truncation::LogTruncation;
 
-/// A lazy entry outlasts the process after this time. A member syncs it then, because it applies only committed entries.
+/// A lazy entry outlasts the process after this time. A member syncs it then: it applies only committed entries.
 const LAZY_WAIT: Duration = Duration::from_millis(10);
 /// It outlasts a power failure after this time.
 const LAZY_SYNC_WAIT: Duration = Duration::from_millis(500);

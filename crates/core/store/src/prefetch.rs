@@ -48,16 +48,23 @@ impl<'a> Prefetch<'a> {
     }
 
     /// The entries ascend, and lie in this segment. It returns while the last requests are in flight.
-    pub fn run(mut self, entries: &[WantedEntry<'_>]) {
+    /// `may_be_dense`: the latest reads were. Then the size of the first record counts as that of all.
+    pub fn run(mut self, entries: &[WantedEntry<'_>], may_be_dense: bool) {
         if requests(entries) < 2 || self.is_cached(entries) {
             return;
         }
+        let sample = may_be_dense.then(|| self.locate(&[&entries[0]]).into_iter().next());
+        let record_bytes = sample.flatten().map_or(0, |it| it.end - it.start);
+        let price = |entries: &[WantedEntry<'_>]| {
+            let records: usize = entries.iter().map(|(_, ids)| ids.len()).sum();
+            requests(entries) * REQUEST_BYTES + records as u64 * record_bytes
+        };
         let (mut ranges, mut scattered) = (Vec::new(), Vec::new());
         let mut points = entries.chunk_by(|a, b| a.0.offset == b.0.offset).peekable();
         while let Some(of_point) = points.next() {
             let start = of_point[0].0.offset;
             let next = points.peek().map(|next| next[0].0.offset);
-            match next.filter(|next| next.abs_diff(start) <= requests(of_point) * REQUEST_BYTES) {
+            match next.filter(|next| next.abs_diff(start) <= price(of_point)) {
                 Some(next) => ranges.push(start..next),
                 None => scattered.extend(of_point),
             }

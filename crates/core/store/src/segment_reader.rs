@@ -19,7 +19,7 @@ mod density;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use self::density::{CHUNK_BYTES, ReadDensity};
 use crate::disk::{Disk, DiskFile, ReadAhead};
@@ -70,8 +70,12 @@ impl SharedSegmentFile {
         read.map_err(StoreError::io(&key.file(), "read"))
     }
 
+    fn density(&self) -> MutexGuard<'_, ReadDensity> {
+        self.density.lock().expect("no reader of a segment panics")
+    }
+
     fn note(&self, offset: u64, bytes: u64, records: u64) -> ReadAhead {
-        let mut density = self.density.lock().expect("no reader of a segment panics");
+        let mut density = self.density();
         let before = density.read_ahead();
         density.note(offset, bytes, records);
         let now = density.read_ahead();
@@ -158,7 +162,8 @@ impl SegmentReader {
         let entries = ids.chunk_by(|a, b| (a.shard(), a.index()) == (b.shard(), b.index()));
         let here = |id| locate(id).filter(|it| it.segment == self.at.key);
         let entries = Vec::from_iter(entries.map_while(|ids| Some((here(ids[0])?, ids))));
-        Prefetch::new(self.file.file.file.clone(), self.at, account).run(&entries);
+        let is_dense = self.file.density().read_ahead() == ReadAhead::On;
+        Prefetch::new(self.file.file.file.clone(), self.at, account).run(&entries, is_dense);
         entries
             .iter()
             .map(|(_, ids)| ids.len())

@@ -64,6 +64,13 @@ impl BrokerEngine {
         }
     }
 
+    /// Whether the log is synced up to this entry. If not, it soon will be.
+    pub fn sync_up_to(&mut self, last: Index) -> bool {
+        let store = &mut self.records.store;
+        store.sync_soon();
+        store.synced_index(crate::SHARD).number() >= last.0
+    }
+
     /// Those of log entries and of spilled volatile messages.
     pub fn unsynced_bytes(&self) -> usize {
         self.unsynced.bytes + self.records.volatile.unwritten_bytes()

@@ -1,4 +1,4 @@
-"""One blocking AMQP connection with one channel. It costs far less than a library, so the broker is what is measured."""
+"""One blocking AMQP connection with one channel. It costs far less than a library, so the broker is measured."""
 
 import socket
 import struct

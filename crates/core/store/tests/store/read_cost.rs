@@ -179,6 +179,19 @@ fn a_drain_costs_little_more_than_the_cheaper_way_and_keeps_the_line_short() {
 }
 
 #[test]
+fn a_backlog_of_large_records_is_read_in_one_sweep() {
+    let mut log = ColdLog::filled(&mut Rng(3), 16 << 20, 1, 128_000);
+    let all = Vec::from_iter(log.records.keys().copied());
+    let reads = log.read(all.chunks(8));
+    let sweep = DiskSpeed::CLOUD.time_of(reads.bytes());
+    assert!(
+        reads.busy <= sweep * 4 / 3,
+        "{:?} for {sweep:?}",
+        reads.busy
+    );
+}
+
+#[test]
 fn reads_cost_what_is_wanted() {
     let shapes = [(1, 1000), (4, 8000), (30, 1000), (300, 8000), (2, 100_000)];
     for seed in 0..5 {

@@ -237,3 +237,27 @@ fn what_a_tool_creates_belongs_to_the_owner_of_the_directory() {
         Vec::<PathBuf>::new()
     );
 }
+
+#[test]
+fn a_backup_has_the_transient_messages_that_were_just_confirmed() {
+    use std::io::Write;
+
+    use crate::relay::client::{SteppingClient, message};
+
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    let mut client = SteppingClient::guest(server.ready());
+    done(dir, "queue declare orders");
+    client.call(
+        amqp::Method::ConfirmSelect { nowait: false },
+        [0, 85, 0, 11],
+    );
+    client.0.write_all(&message("orders", b"7")).unwrap();
+    client.wait_for([0, 60, 0, 80]).unwrap();
+    done(dir, "backup copy");
+    let other = dir.join("other");
+    fs::create_dir(&other).unwrap();
+    done(&other, "restore ../copy");
+    assert_eq!(served(&other), [7]);
+}
