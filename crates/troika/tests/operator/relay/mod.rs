@@ -396,3 +396,18 @@ fn a_storm_of_clients_is_served_and_ends_no_lane() {
         });
     });
 }
+
+#[test]
+fn a_flood_that_fills_the_socket_of_a_trunk_ends_no_connection() {
+    let nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|_, follower| {
+        let at = nodes.at(follower, "amqp");
+        let words = format!(
+            "--host {} --size 16384 --consumers 0 --producers 4 --messages 4000",
+            at.ip()
+        );
+        let status = crate::control::bench(at.port(), &words).status().unwrap();
+        let log = nodes.log(follower);
+        assert!(status.success() && !log.contains("is damaged"), "{log}");
+    });
+}

@@ -110,6 +110,11 @@ impl TlsStream {
         }
     }
 
+    /// The bytes behind those that the last write has reported, which are encrypted already.
+    pub fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
     /// Whether encrypted bytes wait for the socket.
     pub fn has_unsent(&self) -> bool {
         self.session.wants_write()

@@ -37,6 +37,10 @@ pub(crate) struct TrunkLink {
     number: u64,
     /// It is written before the next batch: `resume`, and what the last link has lost.
     repeated: Vec<u8>,
+    /// The first bytes of the batch that TLS has taken. They count as written, because some may have arrived.
+    encrypted: usize,
+    /// Those that an earlier link has taken. They are repeated instead.
+    outdated: usize,
     /// The worker waits for the leader's `resume`. Until then the leader may use these, and must not see them end.
     earlier_links: Vec<Socket>,
 }
@@ -75,6 +79,8 @@ impl TrunkLink {
             progress: TrunkProgress::default(),
             number: 0,
             repeated: Vec::new(),
+            encrypted: 0,
+            outdated: 0,
             earlier_links: Vec::new(),
         }
     }
@@ -89,6 +95,7 @@ impl TrunkLink {
         old.socket.leave_poll(watcher);
         old.earlier_links.push(old.socket);
         (self.earlier_links, self.heard_at) = (old.earlier_links, old.heard_at);
+        self.outdated = old.outdated + old.encrypted;
         self.resume(name, old.number + 1, old.progress);
     }
 
@@ -99,6 +106,7 @@ impl TrunkLink {
         (name, number): (TrunkName, u64),
         received: u64,
     ) -> Result<(), DamagedTrunkFrame> {
+        self.outdated = old.outdated + old.encrypted;
         self.resume(name, number, old.progress);
         self.progress.repeat(received, &mut self.repeated)
     }
@@ -240,6 +248,7 @@ impl TrunkLink {
 
     /// Removes from `out` what the socket takes. After a failure, a read finds the end behind what has arrived.
     pub fn write(&mut self, out: &mut Vec<u8>) {
+        out.drain(..std::mem::take(&mut self.outdated));
         self.progress.add_receipt(out);
         if !self.repeated.is_empty() {
             let mut repeated = std::mem::take(&mut self.repeated);
@@ -250,7 +259,11 @@ impl TrunkLink {
         }
         if self.is_writable() {
             let written = self.write_some(out);
-            self.progress.add_written(&out[..written]);
+            let taken = written + self.tls.as_ref().map_or(0, TlsStream::in_flight);
+            // A write that fails reports nothing.
+            let taken = taken.max(self.encrypted);
+            self.progress.add_written(&out[self.encrypted..taken]);
+            self.encrypted = taken - written;
             out.drain(..written);
         }
         if out.is_empty() {
