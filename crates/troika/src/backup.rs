@@ -22,6 +22,7 @@ pub mod progress;
 mod restore;
 mod salvage;
 mod source;
+mod write_back;
 
 use std::env::temp_dir;
 use std::io::{IsTerminal, stdout};

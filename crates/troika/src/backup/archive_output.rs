@@ -3,23 +3,23 @@
 //! ```text
 //! caller   | read, verify | read, verify | read, verify |
 //! writer                  | write        | write        | write        |
-//! syncer                                 | sync                 | sync    |      only for a file
+//! syncer                                 | write back | write back   | sync |      only for a file
 //! ```
 //!
 //! The output always ends where one of the caller's writes has ended.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::{mem, panic};
+
+use super::write_back::WriteBack;
 
 /// Smaller writes are joined.
 const BUFFER_BYTES_MIN: usize = 256 << 10;
 /// The caller waits while this many buffers are not written.
 const BUFFERS_MAX: usize = 2;
-/// A sync begins after this many bytes, so that little is left for the last one.
-const UNSYNCED_BYTES_MAX: usize = 16 << 20;
 
 pub struct ArchiveOutput {
     buffer: Vec<u8>,
@@ -94,17 +94,22 @@ fn write_all(
     written: &Sender<Vec<u8>>,
 ) -> io::Result<()> {
     let is_file = out.metadata()?.is_file();
+    let start = if is_file { out.stream_position()? } else { 0 };
     thread::scope(|scope| {
-        let (wanted, syncs) = mpsc::sync_channel(1);
-        let syncer = scope.spawn(move || syncs.into_iter().try_for_each(|()| out.sync_data()));
-        let mut unsynced_bytes = 0;
+        let (wanted, ends) = mpsc::channel();
+        let syncer = scope.spawn(move || {
+            let send = |offset, len| platform::current().write_back(out, offset, len);
+            let mut back = WriteBack::default();
+            ends.into_iter()
+                .try_fold(start, |sent, end| back.advance(sent, end, send))
+        });
+        let mut end = start;
         for mut buffer in buffers {
             out.write_all(&buffer)?;
-            unsynced_bytes += buffer.len();
-            if is_file && unsynced_bytes >= UNSYNCED_BYTES_MAX {
-                // This fails if a sync is due already, or if one has failed.
-                let _ = wanted.try_send(());
-                unsynced_bytes = 0;
+            end += buffer.len() as u64;
+            if is_file {
+                // This fails if the syncer has.
+                let _ = wanted.send(end);
             }
             buffer.clear();
             let _ = written.send(buffer);
@@ -126,7 +131,7 @@ mod tests {
     fn a_file_gets_all_bytes_in_order() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut output = ArchiveOutput::new(file.reopen().unwrap());
-        let sizes = [1, BUFFER_BYTES_MIN, 0, UNSYNCED_BYTES_MAX, 7];
+        let sizes = [1, BUFFER_BYTES_MIN, 0, 16 << 20, 7];
         let parts = Vec::from_iter((1..).zip(sizes).map(|(byte, size)| vec![byte; size]));
         for part in &parts {
             output.write_all(part).unwrap();

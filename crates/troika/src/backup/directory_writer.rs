@@ -11,6 +11,7 @@ use std::{fs, panic};
 use store::{Disk, DiskFile, FileDisk};
 
 use super::error::{BackupError, io_error};
+use super::write_back::WriteBack;
 
 /// The writer waits while this many files are not synced. That limits open files, and unwritten data in the system.
 const UNSYNCED_FILES_MAX: usize = 4;
@@ -60,7 +61,11 @@ impl DirectoryWriter {
         let disk = FileDisk::for_owner(dir);
         disk.create_dir("log").map_err(io_error(dir))?;
         let (unsynced, files) = mpsc::sync_channel::<WrittenFile>(UNSYNCED_FILES_MAX);
-        let sync = |it: WrittenFile| it.file.sync_data().map_err(io_error(&it.path));
+        let mut back = WriteBack::default();
+        let sync = move |WrittenFile { path, file, bytes }| {
+            let sent = back.advance(0, bytes, |offset, len| file.write_back(offset, len));
+            sent.and_then(|_| file.sync_data()).map_err(io_error(&path))
+        };
         Ok(DirectoryWriter {
             dir: dir.into(),
             disk,

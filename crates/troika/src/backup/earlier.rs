@@ -75,7 +75,9 @@ impl EarlierBackup {
             sum.add(chunk);
             progress(sum.bytes);
         }
-        if linked.is_some_and(|file| file.sync_all().is_ok()) {
+        // The server's file is shorter than listed if it is cut or missing.
+        let is_whole = |file: &File| file.metadata().is_ok_and(|it| it.len() == sum.bytes);
+        if linked.is_some_and(|file| is_whole(&file) && file.sync_all().is_ok()) {
             return Ok(Some(sum));
         }
         fs::remove_file(&link).map_err(io_error(&link))?;

@@ -45,6 +45,9 @@ impl Disk for ListedDisk {
             Err(error) if may_be_missing && error.kind() == io::ErrorKind::NotFound => None,
             opened => Some(opened?),
         };
+        // The reads are large already. More of them at once would delay the server's confirms.
+        file.iter()
+            .for_each(|file| file.set_read_ahead(store::ReadAhead::Off));
         Ok(Arc::new(ListedFile { file, end }))
     }
 

@@ -70,8 +70,14 @@ fn a_missing_segment_fails_only_the_backup_that_finds_it() {
         let dir = dir.path();
         server_with(dir, 4710..=4710).process.end();
         let _server = server_with(dir, 4711..=4711);
+        done(dir, "backup before");
         fs::remove_file(dir.join(format!("data/log/{segment:010}.log"))).unwrap();
         expect_one_failure(dir, "is missing");
+        warnings(dir, "backup linked --since before");
+        done(
+            tempfile::tempdir_in(dir).unwrap().path(),
+            "restore ../linked",
+        );
         expect_backups(dir, "later", &[left]);
     }
 }
