@@ -1,11 +1,17 @@
 //! The report of what damage has cost this node, and its acknowledgement.
 
+use std::thread;
+use std::time::{Duration, Instant};
+
 use api::answer::{DamageSummary, DamagedQueueRow, Finding, FindingCode};
 use engine::damage_report::{DamageReport, DamagedQueue};
 use server::mailbox::{LoopQuery, LoopView};
 
 use crate::error::ControlError;
 use crate::service::ControlState;
+
+const STORE_WAIT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub struct TakeDamageReport;
 
@@ -30,13 +36,33 @@ impl LoopQuery for AcknowledgeDamage {
     }
 }
 
+struct IsReportStored;
+
+impl LoopQuery for IsReportStored {
+    type Answer = bool;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> bool {
+        view.event_loop.engine.is_damage_report_stored()
+    }
+}
+
 pub(crate) fn show(state: &ControlState) -> Result<DamageSummary, ControlError> {
     Ok(summary(state.handle.ask(TakeDamageReport)?, state))
 }
 
 /// Returns what it has acknowledged, which may be more than the operator has seen.
 pub(crate) fn acknowledge(state: &ControlState) -> Result<DamageSummary, ControlError> {
-    Ok(summary(state.handle.ask(AcknowledgeDamage)?, state))
+    let (report, began) = (state.handle.ask(AcknowledgeDamage)?, Instant::now());
+    while !state.handle.ask(IsReportStored)? {
+        if began.elapsed() >= STORE_WAIT {
+            let text = "the alarm has ended, but the disk does not take the acknowledgement yet, so a restart \
+                could raise it again; make room on the disk";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(summary(report, state))
 }
 
 fn summary(report: DamageReport, state: &ControlState) -> DamageSummary {

@@ -80,7 +80,9 @@ impl DiskEstimate {
             None if is_small => Some(took),
             usual => usual,
         };
-        if !is_small {
+        // A short sync is mostly latency, so it only shows that the disk is at least so fast.
+        let is_telling = took >= 4 * self.latency() + 2 * SLICE_TIME || bytes > self.bytes_in(took);
+        if !is_small && is_telling {
             let counted = took.min(MEMORY / 2);
             let part = if took > counted {
                 counted.div_duration_f64(took)
@@ -159,8 +161,8 @@ impl DiskAccount {
     /// The log has written and synced so many bytes. `now` is by the clock of the disk.
     pub fn synced(&self, bytes: u64, took: Duration, now: Duration) {
         let mut state = self.lock();
-        // Two groups share what is admitted.
-        if bytes >= self.admitted_bytes() as u64 / 2 {
+        // Two groups share what is admitted, and seldom evenly.
+        if bytes >= self.admitted_bytes() as u64 / 3 {
             state.limits_publishers_until = now + RECENT;
         }
         let is_disturbed = std::mem::take(&mut state.is_disturbed);
@@ -249,6 +251,14 @@ mod tests {
             let time = flood(&account, MS, bytes_per_second);
             assert!((25 * MS..=30 * MS).contains(&time), "{time:?}");
         }
+    }
+
+    #[test]
+    fn light_load_does_not_lower_the_bandwidth() {
+        let account = DiskAccount::default();
+        account.synced(1000, MS, MS);
+        (0..500).for_each(|_| account.synced(200_000, 4 * MS, MS));
+        assert_eq!(account.figures(MS).bytes_per_second, 125_000_000);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::gathering::Gathering;
-use crate::ids::{LogIndex, PageFileSlot};
+use crate::ids::{LogIndex, PageFileSlot, SegmentKey};
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
 use crate::refusals::RETRY_PAUSE;
@@ -46,6 +46,8 @@ pub(crate) enum LogJob {
     Vital(LogIndex),
     /// Begins a new segment if the file of the active one was deleted.
     CheckActiveFile,
+    /// Begins a new segment if this is the active one.
+    EndSegment(SegmentKey),
     /// Seals the log and ends the log thread.
     Close,
 }

@@ -290,6 +290,7 @@ impl LogThread {
                     (self.record.iter()).for_each(|record| record.set_vital(index));
                 }
                 LogJob::CheckActiveFile => self.log.leave_deleted_file(),
+                LogJob::EndSegment(key) => self.log.leave_segment(key),
                 LogJob::Close => next = LogThreadNext::End,
             }
         }

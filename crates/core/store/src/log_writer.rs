@@ -211,11 +211,16 @@ impl LogWriter {
     /// A deleted file still takes writes, but no reader and no start finds them. The next call starts a new segment.
     #[cold]
     pub fn leave_deleted_file(&mut self) {
-        let opened = self
-            .disk
-            .open(&SegmentKey::uncompacted(self.active.number).file());
-        let is_deleted = opened.is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
-        if is_deleted && matches!(self.stage, WriterStage::Open) {
+        let key = SegmentKey::uncompacted(self.active.number);
+        let opened = self.disk.open(&key.file());
+        if opened.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+            self.leave_segment(key);
+        }
+    }
+
+    /// If this is the active segment, the next call starts a new one.
+    pub fn leave_segment(&mut self, key: SegmentKey) {
+        if key.number == self.active.number && matches!(self.stage, WriterStage::Open) {
             self.stage = WriterStage::Ending(UnusedSpace::Free);
         }
     }

@@ -28,6 +28,8 @@ const ANSWERED_PER_UNANSWERED: usize = 16;
 /// The range of limits; a higher one ends.
 const READ_BYTES_MIN: usize = 2 << 10;
 const READ_BYTES_MAX: usize = 256 << 10;
+/// The first read after a wait. Many connections may be released at once.
+const RELEASED_BYTES_MAX: usize = 32 << 10;
 /// A held connection is read once after this time, well within the shortest heartbeat timeout.
 const HELD_MS_MAX: u64 = 500;
 
@@ -114,7 +116,12 @@ impl InputShares {
         pace: impl Fn(SessionId) -> PublisherPace,
     ) -> Vec<SessionId> {
         let is_free = |session: &SessionId, until: &mut Millis| {
-            !must_wait(&mut self.allowances, *session, pace(*session), now) || *until <= now
+            let is_over = !must_wait(&mut self.allowances, *session, pace(*session), now);
+            if is_over {
+                let bytes_max = self.read_bytes_max.entry(*session).or_insert(usize::MAX);
+                *bytes_max = RELEASED_BYTES_MAX.min(*bytes_max);
+            }
+            is_over || *until <= now
         };
         let free = self.held.extract_if(.., is_free);
         let free: Vec<SessionId> = free.map(|(session, _)| session).collect();

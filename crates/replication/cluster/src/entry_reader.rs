@@ -19,6 +19,9 @@ pub(crate) struct EntryReader {
     failures: u32,
     /// A read has failed, and is not repeated before [`EntryReader::retry`].
     is_waiting: bool,
+    /// The first entry of the last read, and whether that has failed too often because of damage.
+    from: LogIndex,
+    is_damaged: bool,
 }
 
 impl EntryReader {
@@ -42,6 +45,7 @@ impl EntryReader {
         if cached.is_none() && self.tag.is_none() && !self.is_waiting {
             *last_tag += 1;
             self.tag = Some(*last_tag);
+            self.is_damaged &= std::mem::replace(&mut self.from, index) == index;
             store.read_entries(shard, index, READ_BYTES_MAX, *last_tag);
         }
         cached
@@ -67,15 +71,22 @@ impl EntryReader {
         self.tag = None;
         self.is_waiting = result.is_err();
         match result {
-            Ok(entries) => (self.entries, self.failures) = (entries.into(), 0),
+            Ok(entries) => {
+                (self.entries, self.failures, self.is_damaged) = (entries.into(), 0, false)
+            }
             Err(error) => {
                 self.failures += 1;
                 if self.failures >= FAILURES_MAX {
+                    self.is_damaged = matches!(&error, LoadError::Failed(it) if it.is_corrupt());
                     return Err(error);
                 }
             }
         }
         Ok(())
+    }
+
+    pub fn damaged_entry(&self) -> Option<LogIndex> {
+        self.is_damaged.then_some(self.from)
     }
 
     pub fn retry(&mut self) {

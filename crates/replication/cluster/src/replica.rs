@@ -19,6 +19,7 @@ mod reports;
 mod slaves;
 mod slow_disk;
 mod space;
+mod unsendable;
 mod versions;
 mod witness;
 mod witnessing;
@@ -445,6 +446,7 @@ impl Replica {
         self.tell_witnesses_of_members();
         self.watch_damage(store);
         self.watch_inquiry();
+        self.hand_over_for_entry();
         self.watch_full_disk(store);
     }
 

@@ -314,6 +314,50 @@ fn members_that_all_start_with_damage_serve_what_any_of_them_has() {
     );
     let lost = |node| json(&cluster.dir(node), "damage show")["messages"].as_u64();
     assert_eq!((0..3).map(lost).sum::<Option<u64>>(), Some(1));
+    // Nobody needs the damaged parts any more.
+    whole(&cluster);
+}
+
+/// The third member lacks five messages, and the others have these of them damaged. Returns those that are delivered.
+fn delivered_beside_a_lagging_member(damaged: [&[&str]; 2], count: usize) -> Vec<String> {
+    let (mut cluster, [first, second, lagging]) = with_two_copies();
+    for number in 0..5 {
+        let send = format!("send queue://orders --body order-{number}");
+        done(&cluster.dir(first), &send);
+    }
+    cluster.servers.fill_with(|| None);
+    for (node, bodies) in [first, second].into_iter().zip(damaged) {
+        (bodies.iter()).for_each(|body| overwrite(&cluster.dir(node), body, b"O"));
+    }
+    for node in [lagging, first, second] {
+        cluster.start(node);
+    }
+    let mut received = BTreeSet::new();
+    cluster.until("the intact messages are delivered", || {
+        let output = troika(&cluster.dir(first), "receive orders --all --timeout 2");
+        let bodies = String::from_utf8(output.stdout).unwrap();
+        received.extend(
+            bodies
+                .lines()
+                .filter(|it| it.starts_with("order"))
+                .map(str::to_owned),
+        );
+        (received.len() >= count).then_some(())
+    });
+    whole(&cluster);
+    Vec::from_iter(received)
+}
+
+#[test]
+fn a_lagging_member_gets_each_entry_from_a_member_that_has_it() {
+    let delivered = delivered_beside_a_lagging_member([&["order-0", "order-2"], &["order-1"]], 5);
+    assert_eq!(delivered.len(), 5);
+}
+
+#[test]
+fn a_lagging_member_gets_a_copy_if_no_member_has_its_next_entry() {
+    let delivered = delivered_beside_a_lagging_member([&["order-1"], &["order-1"]], 4);
+    assert_eq!(delivered, ["order-0", "order-2", "order-3", "order-4"]);
 }
 
 #[test]

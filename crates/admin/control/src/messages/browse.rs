@@ -5,6 +5,7 @@
 //! the broker delivers them in several steps, and the mailbox pauses while they are not read.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, Exclusivity, PartitionRead, StreamStart,
@@ -18,6 +19,8 @@ use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 use super::selection::MessagePlace;
 use crate::error::ControlError;
 
+const MESSAGE_WAIT: Duration = Duration::from_secs(30);
+const FIRST_MESSAGE_WAIT: Duration = Duration::from_secs(3);
 /// Messages that are copied in one turn of the event loop, and about how many bytes.
 const MESSAGES_MAX: u32 = 64;
 const BYTES_MAX: u32 = 256 << 10;
@@ -154,7 +157,7 @@ impl QueueBrowser {
         }
         let InternalEvent {
             event, mut records, ..
-        } = self.session.next_event()?;
+        } = next_read(&self.session)?;
         if let Event::Annotated { .. } = event {
             // Its delivery follows.
             return self.next();
@@ -224,7 +227,7 @@ impl PartitionBrowser {
         }
     }
 
-    fn read(&mut self, offset: Position) -> Result<(), LoopEnded> {
+    fn read(&mut self, offset: Position) -> Result<(), ControlError> {
         let read = PartitionRead {
             partition: self.partition,
             offset,
@@ -236,7 +239,7 @@ impl PartitionBrowser {
         };
         let token = Token(0);
         self.session.submit(vec![Command::Read { token, read }])?;
-        let InternalEvent { event, records, .. } = self.session.next_event()?;
+        let InternalEvent { event, records, .. } = next_read(&self.session)?;
         let Event::Read { result, .. } = event else {
             unreachable!("{event:?} answers no read");
         };
@@ -276,9 +279,13 @@ pub(super) fn read_first_messages(
         })?;
         let mut waiting: BTreeSet<ConsumerId> = consumers.iter().copied().collect();
         while !waiting.is_empty() {
-            let InternalEvent {
+            // A diagnosis must come even if a message cannot be read.
+            let Some(InternalEvent {
                 event, mut records, ..
-            } = session.next_event()?;
+            }) = session.next_event_within(FIRST_MESSAGE_WAIT)?
+            else {
+                return Ok(());
+            };
             match event {
                 Event::Deliver(delivery) => {
                     waiting.remove(&delivery.consumer);
@@ -299,6 +306,13 @@ pub(super) fn read_first_messages(
         }
     }
     Ok(())
+}
+
+fn next_read(session: &ControlSession) -> Result<InternalEvent, ControlError> {
+    let text = "the next message cannot be read now: the disk does not answer, or the message is damaged and \
+        waits for a member that may have it; see `troika status`";
+    let event = session.next_event_within(MESSAGE_WAIT)?;
+    event.ok_or_else(|| ControlError::Refused(text.to_owned()))
 }
 
 /// A session whose events contain the records of their messages.

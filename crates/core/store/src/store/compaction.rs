@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Store;
 use crate::ids::{LogIndex, LogShard, RecordId, SegmentKey};
+use crate::log_queue::{JobPriority, LogJob};
 use crate::segment::{LogSegment, SegmentTable};
 use crate::tasks::{CompactionTask, StoreTask};
 
@@ -58,6 +59,11 @@ impl Store {
             return u64::MAX;
         }
         self.whole.start(table)
+    }
+
+    /// Seals this segment if it is the active one, so that it can be compacted.
+    pub fn end_segment(&mut self, key: SegmentKey) {
+        self.queue.push(LogJob::EndSegment(key), JobPriority::Soon);
     }
 
     /// No compaction is running.

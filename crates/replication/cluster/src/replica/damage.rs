@@ -8,6 +8,7 @@ use store::Store;
 use super::Replica;
 use super::inquiry::MemberInquiry;
 use super::log_state::LogState;
+use super::unsendable::PassedEntries;
 use crate::api::JoinAnewReason;
 use crate::membership::MemberNumber;
 use crate::message::PeerStatus;
@@ -26,6 +27,7 @@ pub(super) struct MemberDamage {
     /// How often any member has begun to report damage or doubt.
     pub reports: u64,
     pub inquiry: MemberInquiry,
+    pub passed: PassedEntries,
 }
 
 impl Replica {
@@ -34,7 +36,10 @@ impl Replica {
     pub fn gives_way_for_damage(&mut self, store: &Store) -> bool {
         self.note_damage(store);
         let is_better = |number: MemberNumber| {
-            number != self.number && self.is_connected(number) && self.handicap_of(number).is_none()
+            number != self.number
+                && self.is_connected(number)
+                && self.handicap_of(number).is_none()
+                && self.unsendable_entry(number).is_none()
         };
         self.damage.cause.is_some()
             && (self.leadership.is_none() || self.possible_leaders().any(is_better))

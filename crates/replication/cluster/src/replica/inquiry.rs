@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use store::RecordId;
+use store::{RecordId, RecordSlot};
 
 use super::Replica;
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
@@ -85,7 +85,17 @@ impl Replica {
             RecordId::last_of(asked.shard()),
         );
         for member in others {
-            let (from, to) = self.answer_of(member.number)?.lacked?;
+            // A follower that cannot get an entry lacks all later ones, too.
+            let unsent = self
+                .unsendable_entry(member.number)
+                .filter(|it| *it <= asked.index());
+            let (from, to) = match unsent {
+                Some(entry) => (
+                    RecordId::new(asked.shard(), entry, RecordSlot::new(0)),
+                    last,
+                ),
+                None => self.answer_of(member.number)?.lacked?,
+            };
             (first, last) = (first.max(from), last.min(to));
         }
         Some(first..=last)

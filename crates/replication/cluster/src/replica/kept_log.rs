@@ -112,6 +112,7 @@ impl Replica {
             self.leadership.is_some()
                 && peer.member.has_data()
                 && self.can_store(peer.member.number)
+                && !self.is_beyond_the_log(peer)
         });
         let positions = followers
             .map(PeerState::position)
@@ -150,7 +151,7 @@ impl Replica {
         let is_below_floor =
             self.furthest_position(peer) < before(store.floor(self.settings.shard));
         let is_lost = !self.is_connected(number) && (is_below_floor || self.is_replaced(peer));
-        if is_lost || !peer.member.has_data() {
+        if is_lost || !peer.member.has_data() || self.is_beyond_the_log(peer) {
             return false;
         }
         let is_voter = self.members.is_voter(number);

@@ -237,7 +237,9 @@ impl Replica {
             // The floor has risen meanwhile, which the next tick sees.
             let is_gone = |error: &LoadError| matches!(error, LoadError::Gone(_));
             let loaded = reader.loaded(entries);
-            loaded.or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })
+            // For damage, see `unsendable`.
+            let may_stay = |error: &LoadError| is_gone(error) || reader.damaged_entry().is_some();
+            loaded.or_else(|error| if may_stay(&error) { Ok(()) } else { Err(error) })
         } else {
             Ok(())
         };

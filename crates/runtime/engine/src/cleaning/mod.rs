@@ -21,6 +21,7 @@ mod ledger;
 mod listing;
 mod pause;
 mod plan;
+mod purge;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ use ledger::SpaceLedger;
 use listing::{ListingPurpose, LiveListing};
 use pause::WalkPause;
 use plan::{SpacePressure, SpaceState};
+use purge::DamagePurge;
 use survey::SpaceSurvey;
 pub use usage::SpaceUsage;
 
@@ -96,6 +98,7 @@ pub(crate) struct LogCleaner {
     /// The run that the store compacts, and its measurement.
     copy: Option<(Vec<SegmentKey>, u64)>,
     small_copies_end: Millis,
+    purge: DamagePurge,
     /// Records that are set aside. No compaction copies them.
     lost: RecordRanges,
     /// Some were set aside after the running compaction had begun.
@@ -176,7 +179,9 @@ impl LogCleaner {
         let Some(planned) = self.planned.filter(|_| !has_step) else {
             return Some(self.now);
         };
-        let has_news = self.is_unfinished || self.has_applied_since_survey(node);
+        let has_news = self.is_unfinished
+            || self.has_applied_since_survey(node)
+            || !store.known_damage().is_empty();
         let plan = has_news.then(|| planned.time.plus(self.plan_interval_ms()));
         plan.into_iter().chain(self.checkpoint_due(store)).min()
     }
@@ -239,6 +244,9 @@ impl LogCleaner {
             return;
         };
         let is_outdated = std::mem::take(&mut self.is_copy_outdated);
+        if end != CompactionEnd::Done {
+            self.purge.failed(self.now);
+        }
         match end {
             CompactionEnd::Damaged if is_outdated => {}
             CompactionEnd::Done => {
@@ -263,6 +271,7 @@ impl LogCleaner {
     fn look(&mut self, node: &Node, store: &Store) {
         let state = &mut self.state;
         state.files = store.space(SHARD);
+        state.damaged = self.purge.due(store, self.now);
         state.segments = self
             .ledger
             .accounts(&state.files.segments, node.applied(), self.now);
@@ -299,6 +308,14 @@ impl LogCleaner {
     /// Begins what the state of the disk calls for.
     fn plan(&mut self, node: &Node, store: &mut Store) {
         store.set_hurried(self.pressure > SpacePressure::Low);
+        if let Some(active) = self
+            .state
+            .segments
+            .last()
+            .filter(|it| self.state.damaged.contains(&it.key))
+        {
+            store.end_segment(active.key);
+        }
         if store.can_checkpoint() {
             self.compact_listed(store);
             let since = self.checkpoint_wanted.unwrap_or(self.now);

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use store::{PAGE_BYTES, SegmentHold, StoreSpace};
+use store::{PAGE_BYTES, SegmentHold, SegmentKey, StoreSpace};
 
 use super::ledger::{FILE_BYTES, SegmentAccount};
 use super::listing::entries_of;
@@ -44,6 +44,8 @@ pub(super) struct SpaceState {
     pub stale_state_bytes: u64,
     /// A larger copy has just failed for lack of space.
     pub copy_bytes_max: u64,
+    /// The segments that go whatever they hold: see [`purge`](super::purge).
+    pub damaged: Vec<SegmentKey>,
 }
 
 impl SpaceState {
@@ -86,7 +88,12 @@ impl SpaceState {
         };
         let pages = (self.dead_pages * PAGE_BYTES) as u64;
         let may_have_shrunk = self.stale_state_bytes >= self.segment_bytes / 4;
+        let holds_damage = |it: &SegmentAccount| {
+            matches!(it.hold, SegmentHold::Replayed | SegmentHold::Unneeded)
+                && self.damaged.contains(&it.key)
+        };
         self.files.retired_bytes > 0
+            || self.segments.iter().any(holds_damage)
             || may_have_shrunk && self.pressure() == SpacePressure::Critical
             || self.segments.iter().map(gain).sum::<u64>() + pages >= self.gain_bytes_min()
     }
@@ -122,6 +129,13 @@ impl SpaceState {
 
     /// The segments to compact next, among those in `within`.
     pub fn run_to_compact(&self, within: Range<usize>) -> Option<Range<usize>> {
+        let is_damaged = |at: &usize| {
+            let it = &self.segments[*at];
+            it.hold == SegmentHold::Messages && self.damaged.contains(&it.key)
+        };
+        if let Some(at) = within.clone().find(is_damaged) {
+            return Some(at..at + 1);
+        }
         if let Some(empty) = self.empty_run(within.clone()) {
             return Some(empty);
         }

@@ -189,6 +189,11 @@ impl BrokerEngine {
         report
     }
 
+    /// Whether a start would find the report as it is now.
+    pub fn is_damage_report_stored(&self) -> bool {
+        self.damage.file.is_idle()
+    }
+
     /// The damage that readers still wait for, as sentences.
     pub(super) fn uncontained_damage(&self) -> impl Iterator<Item = String> {
         let owners = self.damage.unmended.keys();

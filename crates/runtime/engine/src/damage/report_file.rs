@@ -147,7 +147,7 @@ impl ReportChanges {
     ) -> io::Result<Vec<String>> {
         let disk = examiner.disk();
         while let Some((acknowledged, time)) = self.acknowledged.first() {
-            acknowledged.acknowledge(disk, time.0)?;
+            examiner.with_reserve(|| acknowledged.acknowledge(disk, time.0))?;
             self.acknowledged.remove(0);
         }
         let known = report.files.len();

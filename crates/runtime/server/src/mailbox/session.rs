@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::mpsc::{self, Receiver};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -111,6 +112,19 @@ impl ControlSession {
 
     pub fn next_event(&self) -> Result<InternalEvent, LoopEnded> {
         let event = self.events.recv().map_err(|_| self.handle.interruption())?;
+        self.taken(event)
+    }
+
+    /// For an event that needs a record, which may be unreadable. `None`: there was none in this time.
+    pub fn next_event_within(&self, time: Duration) -> Result<Option<InternalEvent>, LoopEnded> {
+        match self.events.recv_timeout(time) {
+            Ok(event) => self.taken(event).map(Some),
+            Err(RecvTimeoutError::Timeout) => Ok(None),
+            Err(RecvTimeoutError::Disconnected) => Err(self.handle.interruption()),
+        }
+    }
+
+    fn taken(&self, event: InternalEvent) -> Result<InternalEvent, LoopEnded> {
         let bytes = event.record_bytes();
         let before = self.unread_bytes.fetch_sub(bytes, Ordering::Relaxed);
         if before > UNREAD_BYTES_MAX && before - bytes <= UNREAD_BYTES_MAX {

@@ -51,8 +51,8 @@ fn damage_alarm(damaged: &MemberStatus, replica: &ReplicaStatus) -> String {
     let members = replica.members.iter();
     let intact = Vec::from_iter(members.filter(|it| it.member.has_data() && !it.is_damaged));
     let outlook = match intact.first() {
-        None => "the log of every member has damage, so it stays. Let consumers drain the queues, or restore \
-                 the cluster from a backup"
+        None => "the log of every member has damage, so it stays. It heals within two minutes after \
+                 consumers have passed the damaged messages, for which all members must run"
             .to_owned(),
         Some(heir) if damaged.member.is_voter && !intact.iter().any(|it| it.member.is_voter) => {
             let (remedy, heir) = (remedy(replica, heir), &heir.member.name);
