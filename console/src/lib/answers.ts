@@ -506,6 +506,10 @@ export interface DiskStatus {
   index_bytes: number;
   /** Log that a lagging member, a copy or a backup still needs. */
   kept_bytes: number;
+  /** Within the last seconds, a consumer has waited for reads from the disk. */
+  limits_consumers: boolean;
+  /** Within the last seconds, the log has waited for the disk nearly all the time. */
+  limits_publishers: boolean;
   /** Messages that wait or are retained. */
   live_bytes: number;
   /** Everything else: files of other programs, and spilled messages of non-durable queues. */

@@ -43,6 +43,8 @@ const ASSUMED: (f64, Duration) = (6.25e6, Duration::from_millis(50));
 
 /// A load from the page cache is faster.
 const SLOW_LOAD: Duration = Duration::from_millis(10);
+/// The disk limits publishers if the log has waited for four fifths of such a time.
+const BUSY_WINDOW: Duration = Duration::from_millis(500);
 /// The disk counts as the limit for so long after it was.
 const RECENT: Duration = Duration::from_secs(2);
 
@@ -133,6 +135,8 @@ struct AccountState {
     /// A share was used since the last sync.
     is_disturbed: bool,
     figures: DiskFigures,
+    /// Since when the log has waited for how long.
+    window: (Duration, Duration),
     limits_publishers_until: Duration,
     limits_consumers_until: Duration,
 }
@@ -161,9 +165,14 @@ impl DiskAccount {
     /// The log has written and synced so many bytes. `now` is by the clock of the disk.
     pub fn synced(&self, bytes: u64, took: Duration, now: Duration) {
         let mut state = self.lock();
-        // Two groups share what is admitted, and seldom evenly.
-        if bytes >= self.admitted_bytes() as u64 / 3 {
-            state.limits_publishers_until = now + RECENT;
+        let (began, waited) = state.window;
+        let (length, waited) = (now.saturating_sub(began), waited + took);
+        state.window = (began, waited);
+        if length >= BUSY_WINDOW {
+            state.window = (now, Duration::ZERO);
+            if waited >= length * 4 / 5 {
+                state.limits_publishers_until = now + RECENT;
+            }
         }
         let is_disturbed = std::mem::take(&mut state.is_disturbed);
         state.estimate.synced(bytes, took, is_disturbed);
@@ -288,12 +297,12 @@ mod tests {
             let figures = account.figures(now);
             (figures.limits_publishers, figures.limits_consumers)
         };
-        account.synced(1000, 50 * MS, MS);
-        account.loaded(MS, MS);
-        assert_eq!(limits(MS), (false, false));
-        flood(&account, MS, 125e6);
-        account.loaded(20 * MS, 1000 * MS);
-        let later = [1000, 2500, 3500].map(|ms| limits(ms * MS));
+        account.synced(1000, 300 * MS, 500 * MS);
+        account.loaded(MS, 500 * MS);
+        assert_eq!(limits(500 * MS), (false, false));
+        (1..=50).for_each(|step| account.synced(1000, 9 * MS, (500 + 10 * step) * MS));
+        account.loaded(20 * MS, 2000 * MS);
+        let later = [2000, 3500, 4500].map(|ms| limits(ms * MS));
         assert_eq!(later, [(true, true), (false, true), (false, false)]);
     }
 

@@ -141,10 +141,10 @@ impl Backup<'_> {
             let copied = self.copy(output, earlier.as_mut(), &mut summary)?;
             summary.warnings.extend(earlier.and_then(|it| it.warning()));
             self.progress.step("syncing", None);
-            writer.finish(|| {
-                finish_log(target, self.end())?;
-                self.finished_sums(target, copied)
-            })?
+            // The sync of the seal would write all of its segment at once.
+            writer.finish(|| Ok(()))?;
+            finish_log(target, self.end())?;
+            self.finished_sums(target, copied)?
         };
         let manifest = Manifest {
             made_seconds,

@@ -24,8 +24,8 @@ impl Default for WriteBack {
 }
 
 impl WriteBack {
-    /// Calls `send` with offset and length of each slice from `start` on, and returns the end of the last. What fills no
-    /// slice is left.
+    /// Calls `send` with offset and length of each slice from `start` on, and returns the end of the last. What fills
+    /// no slice is left.
     pub fn advance(
         &mut self,
         mut start: u64,

@@ -63,7 +63,7 @@ pub struct DiskStatus {
     /// Publishers are slowed while the debt is near this limit, or above it.
     pub debt_bytes_max: u64,
     pub slows_publishers: bool,
-    /// Within the last seconds, publishers have sent more than the disk writes.
+    /// Within the last seconds, the log has waited for the disk nearly all the time.
     #[serde(default)]
     pub limits_publishers: bool,
     /// Within the last seconds, a consumer has waited for reads from the disk.
