@@ -436,7 +436,15 @@ fn only_the_platform_knows_the_operating_system() {
 
 #[test]
 fn every_sync_is_a_full_one() {
-    assert_eq!(in_the_binary(WEAK_SYNCS, &[]), [""; 0]);
+    // `Platform::write_back` only paces the writes before a full sync.
+    let is_write_back = |line: &String| {
+        line.contains("platform/src/linux/mod.rs")
+            && line.to_lowercase().contains("sync_file_range")
+    };
+    let (paced, others): (Vec<_>, Vec<_>) = in_the_binary(WEAK_SYNCS, &[])
+        .into_iter()
+        .partition(is_write_back);
+    assert_eq!((paced.len(), others), (2, Vec::new()));
 }
 
 #[test]

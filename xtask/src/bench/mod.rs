@@ -530,6 +530,7 @@ mod tests {
                 "rocketmq-features",
                 "lean",
                 "latency",
+                "cloud",
                 "cluster",
                 "replication",
                 "failover",

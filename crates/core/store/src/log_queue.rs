@@ -294,7 +294,8 @@ impl LogQueue {
                     None => break,
                 }
             } else if let Some(since) = waiting.since {
-                if now >= since + LAZY_WAIT {
+                // An acknowledgement often follows a sync, whose idle time ends just before its own.
+                if now >= since + LAZY_WAIT / 2 {
                     break;
                 }
                 (since + LAZY_WAIT, SleepState::UntilUrgent)

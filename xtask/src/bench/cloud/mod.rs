@@ -46,6 +46,11 @@ struct Contender {
 
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let troika = troika_binary(plan.troika.as_deref())?;
+    let only = plan.only.as_deref().unwrap_or_default();
+    install::python()?;
+    if !only.starts_with("Troika") {
+        install::rabbitmq()?;
+    }
     let contender = |title: String, broker, binary: &Path, queue_type| Contender {
         title,
         broker,
@@ -70,11 +75,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
             kind,
         )
     }));
-    all.retain(|it| it.title.contains(plan.only.as_deref().unwrap_or_default()));
-    install::python()?;
-    if all.iter().any(|it| it.broker == ComparedBroker::RabbitMq) {
-        install::rabbitmq()?;
-    }
+    all.retain(|it| it.title.contains(only));
     for _ in 0..plan.rounds {
         for one in &mut all {
             println!("  {}", one.title);
