@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::batch_context::BatchContext;
-use crate::bookmark::{BookmarkChange, BookmarkOwner};
+use crate::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
 use crate::event::CommandAnswer;
 use crate::id::{SessionId, ShardId, Token};
 use crate::shard_state::Fact;
@@ -17,6 +17,9 @@ impl Node {
         // Such a parameter needs the same machine version as the fact.
         let names = self.planned.scope(*namespace);
         if names.component_parameter(component, name).is_some() {
+            // The source of a migration forgets what is confirmed, also for a queue without durability.
+            let moved = Bookmark::moved_key();
+            context.log_draft().must_sync |= change.offsets.iter().any(|(key, _)| *key == moved);
             context.fact(ShardId::LOG, Fact::Bookmark(change));
         }
     }

@@ -1,6 +1,6 @@
 //! Bookmarks are stored with their messages or not at all, and end with their parameter.
 
-use broker::bookmark::{BookmarkChange, BookmarkOwner};
+use broker::bookmark::{Bookmark, BookmarkChange, BookmarkOwner};
 use broker::command_batch::{Command, Destination};
 use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
@@ -122,6 +122,28 @@ fn a_read_waits_for_decided_changes_and_includes_them() {
     test.sync();
     test.run();
     assert_eq!(answer(&test), Some((Some(2), 2)));
+}
+
+#[test]
+fn a_moved_message_without_persistence_is_confirmed_when_its_count_is_durable() {
+    let (mut test, id) = prepared(TestNode::new());
+    test.durability = SyncMode::OnRequest;
+    test.events.clear();
+    let change = BookmarkChange {
+        owner: owner(&test),
+        offsets: vec![(Bookmark::moved_key(), Some(1))],
+        keys: Vec::new(),
+    };
+    let (envelope, token) = (Envelope::new(Language(1), "", "q", test.now), test.token());
+    let queues = [Destination::Queue(id)];
+    test.publish(SESSION, Some(token), &envelope, &queues, "");
+    test.commands
+        .push(SESSION, Command::Bookmark(Box::new(change)));
+    test.run();
+    assert!(test.events.is_empty(), "{:?}", test.events);
+    test.sync();
+    test.run();
+    assert_eq!(test.events.len(), 1, "{:?}", test.events);
 }
 
 #[test]
