@@ -88,6 +88,10 @@ def mount_image(image: Path, model: str) -> int:
     return server
 
 
+def unmount(path: str) -> None:
+    subprocess.run(["umount", "-l", path], check=False)
+
+
 def main() -> None:
     directory, model = sys.argv[1:]
     with contextlib.ExitStack() as undo:
@@ -95,7 +99,7 @@ def main() -> None:
         image.touch()
         server = mount_image(image, model)
         undo.callback(os.kill, server, signal.SIGKILL)
-        undo.callback(subprocess.run, ["umount", "-l", image], check=False)
+        undo.callback(unmount, str(image))
         attach = ["losetup", "-f", "--show", "--direct-io=on", str(image)]
         device = subprocess.check_output(attach, text=True).strip()
         try:
@@ -105,7 +109,7 @@ def main() -> None:
         finally:
             # It takes effect when the device is unmounted.
             subprocess.run(["losetup", "-d", device], check=False)
-        undo.callback(subprocess.run, ["umount", "-l", directory], check=False)
+        undo.callback(unmount, directory)
         print(f"/sys/block/{Path(device).name}/stat", flush=True)
         sys.stdin.read()
 
