@@ -27,13 +27,14 @@ const TIME_RATIO_MAX: f64 = 1.5;
 /// For ten times the size.
 const MEMORY_RATIO_MAX: f64 = 1.25;
 
-/// A title, a script in which `$0` is the program, and what is deleted before it. The reference is the last one.
+/// A title, a script in which `$0` is the program, and what is deleted before it, its own output too. The reference is
+/// the last one.
 #[rustfmt::skip]
 const JOBS: [(&str, &str, &str); 5] = [
-    ("backup to an archive", r#""$0" backup - --data-dir data > archive"#, "monday copy"),
-    ("restore from an archive", r#""$0" restore archive --data-dir copy"#, ""),
-    ("backup to a directory", r#""$0" backup monday --data-dir data"#, "archive copy"),
-    ("restore from a directory", r#""$0" restore monday --data-dir copy"#, ""),
+    ("backup to an archive", r#""$0" backup - --data-dir data > archive"#, "archive monday copy"),
+    ("restore from an archive", r#""$0" restore archive --data-dir copy"#, "copy"),
+    ("backup to a directory", r#""$0" backup monday --data-dir data"#, "archive monday copy"),
+    ("restore from a directory", r#""$0" restore monday --data-dir copy"#, "copy"),
     ("`cp` with a sync", "cp -r --reflink=never monday copy && find copy -exec sync {} +", "copy"),
 ];
 
@@ -82,6 +83,9 @@ fn measure(troika: &Path, bytes: u64, rounds: usize, table: &mut String) -> Resu
     let mut costs = JOBS.map(|_| Vec::new());
     for _ in 0..rounds {
         for ((_, script, deleted), costs) in JOBS.iter().zip(&mut costs) {
+            // In a virtual machine, memory that has been unused for seconds is several times slower to fill. So each job
+            // gets the memory of its own rehearsal.
+            run(script, deleted)?;
             costs.push(run(script, deleted)?);
         }
     }
