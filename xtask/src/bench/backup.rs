@@ -83,8 +83,8 @@ fn measure(troika: &Path, bytes: u64, rounds: usize, table: &mut String) -> Resu
     let mut costs = JOBS.map(|_| Vec::new());
     for _ in 0..rounds {
         for ((_, script, deleted), costs) in JOBS.iter().zip(&mut costs) {
-            // In a virtual machine, memory that has been unused for seconds is several times slower to fill. So each job
-            // gets the memory of its own rehearsal.
+            // In a virtual machine, memory that has been unused for seconds is several times slower to fill.
+            // So each job gets the memory of its own rehearsal.
             run(script, deleted)?;
             costs.push(run(script, deleted)?);
         }
