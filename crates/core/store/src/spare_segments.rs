@@ -33,6 +33,8 @@ pub(crate) struct SpareSegments {
     state: Mutex<SpareSegmentsState>,
     /// Files whose removal was refused, oldest first.
     unremoved: Mutex<VecDeque<String>>,
+    /// Two threads that refill at once would both create the last spare.
+    refilling: Mutex<()>,
     /// Changed only under the lock of `state`.
     full: AtomicBool,
     /// The key index has blocks.
@@ -92,6 +94,7 @@ impl SpareSegments {
             segment_bytes,
             state: Mutex::new(state),
             unremoved: Mutex::default(),
+            refilling: Mutex::default(),
             full: AtomicBool::new(false),
             has_index,
         })
@@ -245,6 +248,7 @@ impl SpareSegments {
 
     /// Creates the missing spares. Returns whether the disk is full.
     pub fn refill(&self) -> Result<bool, StoreError> {
+        let _alone = self.refilling.lock().expect("no refill panics");
         let mut full = !self.remove_discarded(None)?;
         let needed = self.segment_bytes + self.segment_bytes / MARGIN_PARTS;
         while self.is_short() && !full {

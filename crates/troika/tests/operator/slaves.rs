@@ -253,7 +253,13 @@ fn a_slave_serves_consumers_alone_and_gives_their_offsets_back() {
     slave.process.kill();
     slave = pair.start("s");
     pair.routes(&[(1, pair.slave)]);
-    assert!(queue(pair.slave, "New").unwrap().contains("<last>"));
+    // That route may still be the one of the killed slave.
+    let mut first = None;
+    until("the slave answers", || {
+        first = queue(pair.slave, "New");
+        first.is_some()
+    });
+    assert!(first.unwrap().contains("<last>"));
     assert_eq!(committed(pair.slave, "G"), "1");
     assert_eq!(
         pull(pair.slave, "G", 1 << 20).unwrap().0,
