@@ -382,7 +382,7 @@ fn troika(binary: &Path, dir: &Path, case: &Case) -> Result<ServerUnderTest, Str
         ServerSetup::Forgetful | ServerSetup::IgnoresSyncs => {
             let lies = case.setup == ServerSetup::IgnoresSyncs;
             environment.extend(lies.then_some(("FORGETFUL_LIES", "1")));
-            TroikaProcess::fresh(&server::forgetful_binary()?, dir, environment)
+            TroikaProcess::fresh(&server::forgetful_binary(binary)?, dir, environment)
         }
     };
     let started = match case.is_through_follower {

@@ -591,15 +591,12 @@ tags = ["management"]
     }
 }
 
-/// The `troika-lossy-disk` binary, in the directory of this binary.
-pub fn forgetful_binary() -> Result<PathBuf, String> {
+/// The `troika-lossy-disk` binary beside the server under test, or else beside this program.
+pub fn forgetful_binary(troika: &Path) -> Result<PathBuf, String> {
     let here = std::env::current_exe().map_err(|error| format!("this program's path: {error}"))?;
-    let path = here.with_file_name("troika-lossy-disk");
-    if path.is_file() {
-        Ok(path)
-    } else {
-        Err("troika-lossy-disk is not built: cargo build -p lossy-disk".into())
-    }
+    let places = [troika, &here].map(|it| it.with_file_name("troika-lossy-disk"));
+    let found = places.into_iter().find(|it| it.is_file());
+    found.ok_or("troika-lossy-disk is not built: cargo build -p lossy-disk".into())
 }
 
 /// The binary to test: the given one, or the newest that cargo has built.

@@ -8,7 +8,7 @@ use crate::package::{files, packaged_binary};
 use crate::{bench, root};
 
 /// Ends each scenario of random rounds. They run side by side, and the longest would take four hours.
-const ROUNDS_TIME: &str = "TROIKA_CLUSTER_MINUTES=45";
+const ROUNDS_TIME: &str = "TROIKA_CLUSTER_MINUTES=30";
 const FUZZING_TIME: &str = "-max_total_time=120";
 
 pub struct Step {

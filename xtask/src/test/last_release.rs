@@ -40,9 +40,9 @@ pub fn check(troika: &Path) -> Result<(), String> {
     let builds = target().join("last-release");
     let program = releases::build(releases::LAST, "conformance", &builds)?;
     // The harness looks for that server beside itself.
-    cargo(&["build", "--quiet", "--package=lossy-disk"])?;
+    cargo(&["build", "--quiet", "--release", "--package=lossy-disk"])?;
     fs::copy(
-        target().join("debug").join(LOSSY_SERVER),
+        target().join("release").join(LOSSY_SERVER),
         program.with_file_name(LOSSY_SERVER),
     )
     .map_err(|error| format!("{LOSSY_SERVER}: {error}"))?;

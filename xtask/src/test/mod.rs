@@ -187,17 +187,10 @@ impl TestRun<'_> {
     }
 
     fn build_servers(&self, phase: &TestPhase, packages: &[String]) -> Result<(), String> {
-        let is_release =
-            |package: &&String| self.options.tier == Tier::Long && *package == "troika";
-        let (release, dev): (Vec<&String>, _) = packages.iter().partition(is_release);
-        for (profile, packages) in [("--profile=release", release), ("--profile=dev", dev)] {
-            let mut words = vec!["build", "--quiet", profile];
-            words.extend(packages.iter().flat_map(|package| ["--package", package]));
-            if !packages.is_empty() {
-                phase.show("cargo", &words)?;
-            }
-        }
-        Ok(())
+        let mut words = vec!["build", "--quiet"];
+        words.extend((self.options.tier == Tier::Long).then_some("--release"));
+        words.extend(packages.iter().flat_map(|package| ["--package", package]));
+        phase.show("cargo", &words)
     }
 
     /// Shows the output of the harness, except its totals.

@@ -204,7 +204,7 @@ impl NodeMachine {
         command.arg(format!("LD_PRELOAD={}", library.display()));
         command.arg(match program {
             ServerProgram::Ordinary => self.binary.clone(),
-            ServerProgram::Forgetful => server::forgetful_binary()?,
+            ServerProgram::Forgetful => server::forgetful_binary(&self.binary)?,
         });
         command
             .args(["serve", "--config"])

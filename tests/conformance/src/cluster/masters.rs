@@ -254,7 +254,7 @@ impl MastersSite {
             (Master(_) | Slave(_), ServerProgram::Ordinary) => format!("nohup sh {broker}"),
             (Master(_) | Slave(_), ServerProgram::Forgetful) => {
                 // A fault then finds entries that are not synced.
-                let binary = server::forgetful_binary()?;
+                let binary = server::forgetful_binary(&cluster.nodes[part.machine()].binary)?;
                 format!("env FORGETFUL_SYNC_MS=10 '{}' {broker}", binary.display())
             }
         };
