@@ -9,11 +9,16 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use crate::stall;
+
 /// The load is measured for this long before each start.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// A scenario starts if at least this share of the processor time was spare.
 const SPARE_SHARE_MIN: f64 = 0.2;
+
+/// With more runnable threads for each core, a spare sample is mere chance. Beside long scenarios, one comes each minute.
+const THREADS_PER_CORE_MAX: usize = 4;
 
 /// Admits scenarios in the order in which they ask.
 pub struct CaseAdmission {
@@ -68,10 +73,11 @@ impl Drop for RunningWork<'_> {
 
 /// Watches the machine for a moment. A machine that does not tell its load has time.
 fn has_spare_time() -> bool {
-    let before = ProcessorTicks::read();
+    let is_calm = || stall::runnable_threads() <= THREADS_PER_CORE_MAX * stall::cores();
+    let (before, was_calm) = (ProcessorTicks::read(), is_calm());
     thread::sleep(SAMPLE_INTERVAL);
     match (before, ProcessorTicks::read()) {
-        (Some(before), Some(now)) => now.has_spare_since(&before),
+        (Some(before), Some(now)) => was_calm && is_calm() && now.has_spare_since(&before),
         _ => true,
     }
 }
