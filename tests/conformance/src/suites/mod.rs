@@ -441,9 +441,9 @@ fn ends_a_test(line: &str) -> bool {
 }
 
 /// Whether a line names a failed test: `test NAME ... FAILED` of cargo, `FAILED NAME` of pytest,
-/// `--- FAIL: NAME` of Go.
+/// `--- FAIL: NAME` of Go, `[FAIL] NAME` and `[FAILED] REASON` of Ginkgo.
 fn has_failed(line: &str) -> bool {
-    ["--- FAIL", "FAILED "]
+    ["--- FAIL", "FAILED ", "  [FAIL"]
         .iter()
         .any(|start| line.starts_with(start))
         || line.ends_with("... FAILED")
