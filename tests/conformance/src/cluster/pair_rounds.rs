@@ -238,11 +238,12 @@ fn begin_second(scene: &mut FaultScene<'_>, fault: NodeFault, node: usize) -> Re
 }
 
 /// Waits until the follower of a killed leader leads. If it has missed that end, it gets the command.
+/// Returns whether it has.
 fn replace_leader(
     cluster: &mut TestCluster,
     follower: usize,
     missed_ends: &mut u32,
-) -> Result<(), String> {
+) -> Result<bool, String> {
     let waits = cluster.wait("the follower leads or waits", |cluster| {
         let status = SeenCluster::by(&cluster.nodes[follower])?;
         let waits = status.0["pair"]["contact_ended_seconds_ago"].as_u64() > Some(2);
@@ -255,7 +256,7 @@ fn replace_leader(
         cluster.tell("take over");
         cluster.nodes[follower].operate(&["cluster", "take-over", "--yes"])?;
     }
-    Ok(())
+    Ok(waits)
 }
 
 /// Checks what one fault does to a pair that was in step.
@@ -267,8 +268,10 @@ fn check_effect(
     missed_ends: &mut u32,
 ) -> Result<Option<Duration>, String> {
     let began = Instant::now();
-    if node == leader && matches!(fault, Kill | Wipe) {
-        replace_leader(&mut trial.cluster, 1 - leader, missed_ends)?;
+    let is_leader_dead = node == leader && matches!(fault, Kill | Wipe);
+    if is_leader_dead && replace_leader(&mut trial.cluster, 1 - leader, missed_ends)? {
+        // After the command, the two are no pair until the former leader has returned.
+        return wait_for_clients_of(trial, 1 - leader).map(|()| None);
     }
     let server = match fault {
         PowerFailure => return Ok(None),
