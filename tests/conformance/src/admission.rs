@@ -17,7 +17,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 /// A scenario starts if at least this share of the processor time was spare.
 const SPARE_SHARE_MIN: f64 = 0.2;
 
-/// With more runnable threads for each core, a spare sample is mere chance. Beside long scenarios, one comes each minute.
+/// With more runnable threads for each core, a sample with spare time is mere chance.
 const THREADS_PER_CORE_MAX: usize = 4;
 
 /// Admits scenarios in the order in which they ask.
