@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use settings::Key;
 
-use super::activemq::{ACTIVEMQ_ONLY_TAG, NetworkUri};
+use super::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG, NetworkUri};
 use super::keys::{KEYS, is_within};
 use super::{
     AccessConfig, PasswordConfig, RetentionConfig, ServerConfig, UserConfig, VhostConfig, password,
@@ -16,11 +16,13 @@ impl ServerConfig {
     /// This configuration with the shared settings, the accounts and the definitions file of a new one.
     pub fn with_shared(&self, new: &ServerConfig) -> ServerConfig {
         let is_taken = |key: &Key| key.is_shared || is_within(&key.name, "definitions");
-        ServerConfig {
+        let mut config = ServerConfig {
             trust_sources: new.trust_sources.clone(),
             plain_acl: new.plain_acl.clone(),
             ..self.with_keys(new, is_taken)
-        }
+        };
+        config.foreign.relaxed_checks = new.checks_relaxed_by_file().to_vec();
+        config
     }
 
     /// The first shared setting in use that needs the third machine version. Older programs would drop it, fail to
@@ -61,7 +63,9 @@ impl ServerConfig {
 
     /// The first shared setting in use that needs the sixth machine version.
     pub fn shared_setting_of_sixth_version(&self) -> Option<&'static str> {
-        self.first_in_use(&[], 6)
+        let mut tags = self.users.iter().flat_map(|user| &user.tags);
+        let has_tag = tags.any(|tag| tag == HTTP_ONLY_TAG);
+        self.first_in_use(&[("the tag http-only", has_tag)], 6)
     }
 
     /// The first of `settings` that is in use, or else a key of this machine version that the cluster would store.
@@ -150,6 +154,9 @@ impl ServerConfig {
             let name = self.amqp.cluster_name.as_ref();
             values.extend(name.map(|name| json!({ "cluster_name": name })));
             values.extend(self.plain_acl.shared_values());
+            // Earlier data follows Troika's own settings, but not the same values from `broker.conf`.
+            let relaxed = self.checks_relaxed_by_file();
+            values.extend((!relaxed.is_empty()).then(|| json!({ "relaxed_by_file": relaxed })));
         }
         values.to_string()
     }
@@ -347,6 +354,24 @@ mod tests {
             config.shared_setting_of_fifth_version(),
             Some("vhosts.max_stored_bytes")
         );
+    }
+
+    #[test]
+    fn a_user_only_for_http_needs_the_sixth_version() {
+        assert_eq!(parse(ANN).shared_setting_of_sixth_version(), None);
+        let config = parse(&format!("{ANN}tags = ['http-only']"));
+        assert!(config.shared_setting_of_sixth_version().is_some());
+    }
+
+    #[test]
+    fn checks_that_only_broker_conf_turns_off_differ_from_own_settings_also_after_a_reload() {
+        let own = parse("rocketmq.check_rights = false");
+        let mut of_file = own.clone();
+        of_file.foreign.relaxed_checks = vec!["rocketmq.check_rights"];
+        assert_ne!(own.shared_text(), of_file.shared_text());
+        for (running, read) in [(&own, &of_file), (&of_file, &own)] {
+            assert_eq!(running.with_shared(read).shared_text(), read.shared_text());
+        }
     }
 
     #[test]

@@ -386,6 +386,24 @@ fn a_file_that_needs_a_newer_machine_version_is_applied_when_the_cluster_has_it(
 }
 
 #[test]
+fn every_leader_keeps_the_checks_of_data_that_began_without_broker_conf() {
+    let text = file("ann", "");
+    let held_back = format!("cluster.machine_version_max = 5\n{text}");
+    let mut nodes = ThreeNodes::start([&held_back, &text, &text]);
+    nodes.expect(0, "ann", [false; 3]);
+    let relaxing = nodes.root.path().join("broker.conf");
+    fs::write(&relaxing, "authenticationEnabled=true").unwrap();
+    nodes.restart(0, &format!("rocketmq.file = {relaxing:?}\n{held_back}"));
+    // Without the checks, the file would need machine version 6.
+    nodes.command(0, "cluster apply-config", None);
+    nodes.expect(1, "ann", [false, true, true]);
+    let rows = nodes.ask(1, "list settings");
+    let mut rows = rows.as_array().unwrap().iter();
+    let row = rows.find(|row| row["key"] == "rocketmq.check_rights");
+    assert_eq!(row.unwrap()["value"], true);
+}
+
+#[test]
 fn a_virtual_host_stays_full_after_an_election() {
     let limit = "[[vhosts]]\nname = \"/\"\nmax_stored_bytes = 10\n";
     let text = file("ann", "") + limit;

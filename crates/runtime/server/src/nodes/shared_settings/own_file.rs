@@ -23,7 +23,8 @@ use crate::setup::lead_setup::{LeadChanges, LoadDefinitions, PreparedLead};
 use crate::setup::node_config::{
     cluster_name, first_node, in_default, reservations, reserved_topics, try_out,
 };
-use crate::{logs::report, net::listeners, setup::users, setup::vhosts};
+use crate::setup::{earlier_data, users, vhosts};
+use crate::{logs::report, net::listeners};
 
 /// In place of a hash, without `definitions.file`.
 const NO_DEFINITIONS: &str = "none";
@@ -62,6 +63,15 @@ impl OwnFile {
     fn node(&self) -> String {
         let cluster = self.config.cluster.as_ref();
         cluster.map(|cluster| cluster.name()).unwrap_or_default()
+    }
+
+    /// The file with the checks that the data keeps. The cluster stores these, so that each leader has them.
+    fn for_data(&self, topology: &Topology) -> ServerConfig {
+        earlier_data::with_defaults(&self.config, topology).unwrap_or_else(|| self.config.clone())
+    }
+
+    fn shared_values(&self, topology: &Topology) -> SharedValues {
+        SharedValues::of_file(&self.for_data(topology), self.node())
     }
 
     pub(super) fn hashes(&self) -> FileHashes {
@@ -136,7 +146,7 @@ impl OwnFile {
             }
             earlier => {
                 let (hashes, is_new) = (self.hashes(), earlier.is_none());
-                let record = self.founding_record(earlier, &hashes);
+                let record = self.founding_record(earlier, &hashes, &lead.take_topology()?);
                 log(&mut lead, &record)?;
                 if is_new {
                     let own_name = rabbitmq_name(&self.node());
@@ -155,6 +165,7 @@ impl OwnFile {
         &self,
         earlier: Option<SettingsRecord>,
         hashes: &FileHashes,
+        topology: &Topology,
     ) -> SettingsRecord {
         let is_imported = match &earlier {
             Some(earlier) => {
@@ -169,7 +180,7 @@ impl OwnFile {
                 file.is_ok_and(|file| file.is_none_or(|file| file.was_imported))
             }
         };
-        let own_values = || SharedValues::of_file(&self.config, self.node());
+        let own_values = || self.shared_values(topology);
         let mut record = SettingsRecord {
             cluster: self.cluster,
             values: earlier.map_or_else(own_values, |earlier| earlier.values),
@@ -217,7 +228,7 @@ impl OwnFile {
             match part {
                 FilePart::Settings => {
                     self.apply_settings(handle, &record)?;
-                    record.values = SharedValues::of_file(&self.config, self.node());
+                    record.values = self.shared_values(&lead.take_topology()?);
                 }
                 FilePart::Definitions => {
                     self.check_definitions(hash)?;
@@ -266,7 +277,7 @@ impl OwnFile {
             ),
             (
                 MACHINE_VERSION_SIXTH,
-                self.config.shared_setting_of_sixth_version(),
+                self.for_data(&topology).shared_setting_of_sixth_version(),
             ),
         ] {
             let allowed = setting.map(|setting| topology.require_version(version, setting));
