@@ -2,10 +2,11 @@
 //!
 //! An exclusive queue would end with the lead, while publishers stay connected and get their confirms. So this one has
 //! a fixed name, and is durable and auto-delete: it ends with the link's consumer, but not with a lead.
+//!
+//! It needs no machine version. A leader of 0.5.0 leaves it alone, so it expires, or a later leader repeats its messages.
 
 use amqp::Table;
 use broker::id::NamespaceId;
-use broker::node::MACHINE_VERSION_SIXTH;
 use broker::topology::{ComponentParameter, QueueSpec, QueueType, Topology};
 use declarations::predeclared::SHOVEL_PREFIX;
 use declarations::rabbitmq::names;
@@ -26,8 +27,7 @@ pub(super) fn exchange_queue(
     topology: &Topology,
 ) -> Option<(NamespaceId, QueueSpec)> {
     let uri = source.uri(attempt);
-    let version = topology.require_version(MACHINE_VERSION_SIXTH, "the queue of a shovel");
-    if uri.host().is_some() || !topology.is_replicated() || version.is_err() {
+    if uri.host().is_some() || !topology.is_replicated() {
         return None;
     }
     let arguments = Table::new()
