@@ -132,6 +132,7 @@ impl Source {
                 check_start(dir, Arc::new(ReadOnlyDisk::new(dir)), LogEnd::Sealed).map(drop)
             }
             None => {
+                warn_of_missing_manifest();
                 verify(dir, progress)?;
                 // The directory of a stopped member, copied with another tool.
                 let member_end = OfflineDataDir::open(dir)?.member_end()?;
@@ -152,8 +153,10 @@ impl Source {
         if let Source::Directory(path, manifest) = &self
             && manifest.as_ref().is_none_or(|it| it.end == LogEnd::Sealed)
         {
-            let whole = manifest.as_ref().map(|it| check_end(path, it));
-            whole.transpose()?;
+            match manifest {
+                Some(manifest) => check_end(path, manifest)?,
+                None => warn_of_missing_manifest(),
+            }
             return Ok(OpenedBackup::InPlace(path.clone()));
         }
         // A signal that comes before its thread has started is kept for it.
@@ -180,6 +183,13 @@ fn check_end(dir: &Path, manifest: &Manifest) -> Result<(), BackupError> {
         Ok(_) => Err(refused(dir)(ManifestError::Changed(name.clone()))),
         Err(_) => Err(refused(dir)(ManifestError::Missing(name.clone()))),
     }
+}
+
+fn warn_of_missing_manifest() {
+    complain(format_args!(
+        "warning: this backup has no manifest, so nothing shows whether the end of its log is missing; compare the \
+         numbers of messages with those that you expect"
+    ));
 }
 
 /// Release 0.5.0 took `-` as the name of a directory. Such a backup is restored if standard input has no archive.

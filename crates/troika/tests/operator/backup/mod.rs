@@ -162,8 +162,10 @@ fn a_damaged_backup_replaces_nothing() {
     assert!(damaged.contains("damaged"), "{damaged}");
     // As in a backup of an earlier release.
     fs::remove_file(dir.join("copy/backup-manifest")).unwrap();
+    assert!(!damaged.contains("has no manifest"), "{damaged}");
     let damaged = fails(dir, "restore copy --replace", 1);
     assert!(damaged.contains("damaged"), "{damaged}");
+    assert!(damaged.contains("has no manifest"), "{damaged}");
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     assert_eq!(numbers(dir), [4711]);
