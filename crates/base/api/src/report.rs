@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::answer::{
-    AuditRow, CertificateRow, ConnectionRow, Diagnosis, QueueRow, ServerStatus, SettingRow,
-    VhostRow,
+    AuditRow, CertificateRow, ConnectionRow, Diagnosis, Finding, QueueRow, ServerStatus,
+    SettingRow, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::field;
@@ -71,10 +71,12 @@ pub fn create_report<E: From<ControlClientError>>(
         });
     }
     let log = ask(call, question::read_log(0))?.rows;
+    let mut diagnosis = ask(call, question::diagnose())?.result;
+    diagnosis.findings.iter_mut().for_each(Finding::remove_body);
     Ok(ServerReport {
         created: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
         status,
-        diagnosis: ask(call, question::diagnose())?.result,
+        diagnosis,
         settings: ask(call, question::all())?.rows,
         certificates: ask(call, question::all())?.rows,
         queues,

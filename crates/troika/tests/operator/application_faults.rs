@@ -156,6 +156,11 @@ fn a_poison_message_is_named_until_it_is_removed() {
     let expected = ["invoices", "id-4711", r#"{"city": "上海"}"#];
     assert_eq!(fields(&found, "queue message_id body"), expected);
     assert!(found["times"].as_u64() >= Some(100), "{found}");
+    let served = call(api, GUEST, "GET", "/troika/report", "").body;
+    for report in [done(dir, "report"), served] {
+        assert_eq!(report.matches("id-4711").count(), 2, "{report}");
+        assert!(!report.contains("city"), "{report}");
+    }
     let hidden = diagnosis_for(dir, api, "ann", "w");
     assert!(
         hidden.contains("queue invoices has redelivered one message"),

@@ -71,15 +71,7 @@ pub(super) fn show_or_hide(handle: &ControlHandle, topology: &Topology, finding:
     if may_read(handle, topology, finding) != Some(true) {
         (finding.routing_key, finding.message_id, finding.body) = (None, None, None);
     }
-    for (name, value) in [
-        ("last routing key", &finding.routing_key),
-        ("id", &finding.message_id),
-        ("body", &finding.body),
-    ] {
-        finding
-            .text
-            .extend(value.iter().map(|it| format!(", {name} \"{it}\"")));
-    }
+    finding.show_contents();
 }
 
 /// `None` if this node does not know the object.

@@ -243,6 +243,30 @@ impl Finding {
             ..Finding::default()
         }
     }
+
+    /// Appends the fields that name a message to the text.
+    pub fn show_contents(&mut self) {
+        self.text += &self.contents();
+    }
+
+    /// Removes the body of a message, also from the text.
+    pub fn remove_body(&mut self) {
+        if let Some(rest) = self.text.strip_suffix(&self.contents()) {
+            self.text.truncate(rest.len());
+        }
+        self.body = None;
+        self.show_contents();
+    }
+
+    fn contents(&self) -> String {
+        let fields = [
+            ("last routing key", &self.routing_key),
+            ("id", &self.message_id),
+            ("body", &self.body),
+        ];
+        let shown = fields.map(|(name, it)| it.as_ref().map(|it| format!(", {name} \"{it}\"")));
+        shown.into_iter().flatten().collect()
+    }
 }
 
 #[cfg(test)]
