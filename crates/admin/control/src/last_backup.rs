@@ -12,12 +12,12 @@ use server::setup::LAST_BACKUP;
 
 use crate::changes::change_in;
 use crate::error::ControlError;
+use crate::machine_version::require_version;
 use crate::queries::TakeTime;
 
 /// Refuses while the cluster may have a member of an earlier release.
 pub(crate) fn check_version(handle: &ControlHandle) -> Result<(), ControlError> {
-    let topology = handle.ask(InAnyRole(TakeTopology))?;
-    Ok(topology.require_version(MACHINE_VERSION_SIXTH, "the time of a backup")?)
+    require_version(handle, MACHINE_VERSION_SIXTH, "the time of a backup")
 }
 
 /// Needs the lead.

@@ -63,6 +63,7 @@ pub mod kinds;
 pub mod last_backup;
 pub mod lists;
 mod login_check;
+mod machine_version;
 mod memory;
 pub mod messages;
 pub mod mqtt;

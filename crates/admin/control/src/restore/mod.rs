@@ -24,11 +24,11 @@ use api::json::to_json;
 use api::restore::{RestoreAnswer, RestoreRequest, TOGETHER_MAX};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::node::MACHINE_VERSION_SIXTH;
-use broker::refusal::Refusal;
 use serde_json::Value;
-use server::mailbox::{ControlHandle, LoopQuery, LoopView};
+use server::mailbox::ControlHandle;
 
 use crate::error::ControlError;
+use crate::machine_version::require_version;
 use crate::service::ControlState;
 pub use progress::last_restore;
 use transfer::Transfer;
@@ -44,16 +44,8 @@ pub(crate) fn admit(
         let text = "a backup can be restored only on the machine of a server";
         return Err(ControlError::Forbidden(text.to_owned()));
     }
-    let version = handle.ask(TakeMachineVersion).map_err(ControlError::from);
-    let result = version.and_then(|version| match version {
-        Some(version) if version < MACHINE_VERSION_SIXTH => Err(Refusal::UpgradeNeeded {
-            feature: "a restore into a running cluster",
-            version: MACHINE_VERSION_SIXTH,
-        }
-        .into()),
-        Some(_) | None => answer(),
-    });
-    match result {
+    let feature = "a restore into a running cluster";
+    match require_version(handle, MACHINE_VERSION_SIXTH, feature).and_then(|()| answer()) {
         Err(ControlError::Unavailable(why)) => Ok(to_json(&RestoreAnswer::<()>::Wait(why))),
         result => result,
     }
@@ -130,17 +122,4 @@ fn decode(base64: &str) -> Result<Vec<u8>, ControlError> {
 
 fn invalid(fault: impl std::fmt::Display) -> ControlError {
     ControlError::Invalid(format!("a request of the restore is malformed: {fault}"))
-}
-
-/// `None` on a single node.
-struct TakeMachineVersion;
-
-impl LoopQuery for TakeMachineVersion {
-    type Answer = Option<u32>;
-    const NEEDS_LEAD: bool = false;
-
-    fn answer(self, view: &mut LoopView<'_>) -> Option<u32> {
-        let replica = view.event_loop.engine.replica();
-        replica.map(|replica| replica.machine_version())
-    }
 }
