@@ -49,7 +49,9 @@ pub struct UpdateGroupOptions {
     #[arg(short = 'r', long = "retryMaxTimes", default_value_t = 16)]
     #[arg(allow_negative_numbers = true)]
     retries: i32,
-    /// The delays of retries, such as {"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000,5000]}}
+    #[arg(
+        help = r#"The delays of retries, such as {"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000,5000]}}"#
+    )]
     #[arg(short = 'p', long = "groupRetryPolicy", value_name = "JSON")]
     retry_policy: Option<String>,
     /// The broker from which the group pulls

@@ -1,5 +1,5 @@
 //! Cancels a timed message by a send with the same time and `TIMER_DEL_UNIQKEY`, as applications did before there
-//! was a [recall](super::recall). It sets the same mark, and the cancelling message is not stored.
+//! was a [`recall`]. It sets the same mark, and the cancelling message is not stored.
 //!
 //! The property has the unique key, or `TOPIC+KEY`: Apache's releases differ in which of the two they take.
 //!

@@ -34,7 +34,7 @@ impl Reactor {
     }
 
     /// The clients of all nodes that have logged in, except those that may be [resumed](super::resuming) or
-    /// [reattached](super::served).
+    /// [reattached](crate::net::served).
     fn clients_of_this_lead(&mut self) -> Vec<SessionId> {
         let (connections, create_tracker) =
             (&mut self.event_loop.connections, self.lead.create_tracker);

@@ -15,7 +15,7 @@
 //!                               front end: that worker
 //! ```
 //!
-//! A client logs in at the [core](self::core), so logins and the limits of connections have one place. Then its state
+//! A client logs in at the [`core`], so logins and the limits of connections have one place. Then its state
 //! moves to the [host] on its worker. The host runs the front end, and closes the socket. The core keeps an *entry*, by
 //! which it counts, lists, logs and pauses the connection.
 //!

@@ -1,4 +1,4 @@
-//! What a cluster adds to the core's end: the hosts of all members [reattach](reattach) through frames.
+//! What a cluster adds to the core's end: the hosts of all members [`reattach`] through frames.
 //!
 //! Caveat: a host may greet this node before its lead is set up. Those frames wait here.
 
