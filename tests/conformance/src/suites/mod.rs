@@ -105,13 +105,15 @@ const GO_AMQP: &str = "github.com/Azure/go-amqp";
 const RABBITMQ_AMQP10: &str = "github.com/rabbitmq/rabbitmq-amqp-go-client";
 const RABBITMQ_STREAM: &str = "github.com/rabbitmq/rabbitmq-stream-go-client";
 
-/// Specs of the stream client that fail by chance, whatever the broker does. Only these get further attempts.
-const CHANCY_SPECS: [&str; 3] = [
+/// Specs of Ginkgo's suites that fail by chance, whatever the broker does. Only these get further attempts.
+const CHANCY_SPECS: [&str; 4] = [
     // They race with a goroutine of the client, which stores the next offset, or still holds messages.
     "offset should not be overwritten by autocommit on consumer close",
     "Close Publishers before send is competed",
     // It waits 20 s for a client that sleeps twice for 3 to 11 s.
     "Delete the stream should close the producer",
+    // Its first token expires with the present second, which can be before the login.
+    "OAuth2 Connection should use the new token to reconnect",
 ];
 
 pub struct PackageSuite {
@@ -180,8 +182,8 @@ pub const ALL: &[PackageSuite] = &[
             // These dial hosts and ports that do not exist.
             "-ginkgo.skip=wrong (Host|Port|uris)|one correct uri|Environment strategy|TLS connection should fail",
         ],
-        // Go counts all of Ginkgo's specs as one more.
-        tests: 166,
+        // Go counts all of Ginkgo's specs as one more, in both passes.
+        tests: 167,
     },
     PackageSuite {
         package: GO_AMQP,
@@ -321,7 +323,7 @@ impl PackageSuite {
 
     /// The further arguments of each pass through the programs. Together, the passes run each test once.
     fn passes(&self) -> Vec<Vec<String>> {
-        if self.package != RABBITMQ_STREAM {
+        if ![RABBITMQ_STREAM, RABBITMQ_AMQP10].contains(&self.package) {
             return vec![vec![]];
         }
         let chancy = CHANCY_SPECS.join("|");
