@@ -18,7 +18,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 const SPARE_SHARE_MIN: f64 = 0.2;
 
 /// With more runnable threads for each core, a sample with spare time is mere chance.
-const THREADS_PER_CORE_MAX: usize = 4;
+const THREADS_PER_CORE_MAX: usize = 8;
 
 /// Admits scenarios in the order in which they ask.
 pub struct CaseAdmission {
