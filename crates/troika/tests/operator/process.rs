@@ -12,9 +12,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::{ports, waiting};
 
 /// The limit for the private memory of an idle server, with any build. The program itself is left out,
-/// also its relocated constants, because unoptimized code is several times larger.
+/// also its relocated constants and its first stack, because unoptimized code makes them several times larger.
 #[cfg(target_os = "linux")]
-const PRIVATE_BYTES_MAX: u64 = 3_000_000;
+const PRIVATE_BYTES_MAX: u64 = 1_700_000;
 /// A segment of the server's fixture that is replayed, and a byte of the first entry after the checkpoint.
 const SEGMENT: &str = "log/0000000003.log";
 const FIRST_ENTRY: usize = 4632;
@@ -50,11 +50,13 @@ impl IdleTestServer {
     #[cfg(target_os = "linux")]
     fn private_bytes(&self) -> u64 {
         let maps = fs::read_to_string(format!("/proc/{}/smaps", self.0.id())).unwrap();
-        let (mut is_writable, mut kilobytes) = (false, 0);
+        let (mut is_counted, mut kilobytes) = (false, 0);
         for line in maps.lines() {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
-                ["Anonymous:", size, _] if is_writable => kilobytes += size.parse::<u64>().unwrap(),
-                [range, rights, ..] if !range.ends_with(':') => is_writable = rights.contains('w'),
+                ["Anonymous:", size, _] if is_counted => kilobytes += size.parse::<u64>().unwrap(),
+                [range, rights, ..] if !range.ends_with(':') => {
+                    is_counted = rights.contains('w') && !line.ends_with("[stack]");
+                }
                 _ => {}
             }
         }
