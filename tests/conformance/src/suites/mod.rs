@@ -112,8 +112,8 @@ const CHANCY_SPECS: [&str; 4] = [
     "Close Publishers before send is competed",
     // It waits 20 s for a client that sleeps twice for 3 to 11 s.
     "Delete the stream should close the producer",
-    // Its first token expires with the present second, which can be before the login.
-    "OAuth2 Connection should use the new token to reconnect",
+    // Their first token expires with the present second, which can be before the login or the refresh.
+    "OAuth2 Connection should (disconnect after|be alive after|use the new token)",
 ];
 
 pub struct PackageSuite {
