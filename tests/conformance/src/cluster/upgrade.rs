@@ -362,8 +362,11 @@ fn expect_refusal(
     let mut serve = Command::new("timeout");
     serve.arg("60").arg(old).args(["serve", "--config"]);
     let ended = process::output(&mut machine.inside(serve.arg(machine.dir.join("troika.toml"))));
-    let refusal = format!("the log uses machine version {VERSION}, which this program lacks");
-    let is_refused = ended.as_ref().is_err_and(|text| text.contains(&refusal));
+    let of_log = format!("the log uses machine version {VERSION}, which this program lacks");
+    // It reads the checkpoint first, which can have sections that it does not know.
+    let of_checkpoint = "section of the state; was it written by another version of Troika?";
+    let is_refusal = |text: &String| text.contains(&of_log) || text.contains(of_checkpoint);
+    let is_refused = ended.as_ref().is_err_and(is_refusal);
     expect(
         is_refused,
         format!("the old program does not refuse: {ended:?}"),
