@@ -1,5 +1,6 @@
 """Installs two name servers and two clusters with the manual's Helm commands, and sends to their shared topic."""
 
+import shutil
 from pathlib import Path
 
 import yaml
@@ -28,8 +29,15 @@ def send(cluster: kubernetes.Cluster, broker: str) -> None:
     cluster.until(lambda: "SEND_OK" in mqadmin(f"sendMessage -t orders -b {broker} -i 0 -p hello"))
 
 
+def copy_values() -> None:
+    """The client is no pod. It has its own address, or that of the machine whose kube-proxy forwards it."""
+    shutil.copytree(ROOT / "deploy/helm", "deploy/helm")
+    values = Path("deploy/helm/several-clusters/cluster.yaml")
+    values.write_text(values.read_text().replace("[10.0.0.0/8]", "[10.0.0.0/8, 192.168.0.0/16]"))
+
+
 def run() -> None:
-    Path("deploy").symlink_to(ROOT / "deploy")
+    copy_values()
     with kubernetes.running() as cluster:
         cluster.restrict()
         sh(block(PAGE, "helm"))
