@@ -144,6 +144,11 @@ impl SimCluster {
             let doubtful: Vec<usize> = doubtful.collect();
             doubtful.into_iter().for_each(|at| self.crash_machine(at));
             self.await_agreement()?;
+            // It would give up its lead at the first read of the damage.
+            while let Some(at) = self.machines.iter().position(|it| it.has_inner_damage) {
+                self.wipe(at);
+                self.await_agreement()?;
+            }
         }
         self.await_lead()
     }

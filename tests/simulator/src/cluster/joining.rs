@@ -64,7 +64,7 @@ impl SimCluster {
         let machine = &mut self.machines[at];
         machine.free_disk();
         machine.disk = SimDisk::new();
-        machine.may_fail = false;
+        (machine.may_fail, machine.has_inner_damage) = (false, false);
         machine.join = Some(SimJoin::Copies);
     }
 

@@ -42,6 +42,8 @@ pub(crate) struct SimMachine {
     pub disk_full_until: Option<Duration>,
     /// A fault of the disk was injected, so the process may fail.
     pub may_fail: bool,
+    /// A start has found damage before the end that it has cut off. One after a checkpoint does not read that far back.
+    pub has_inner_damage: bool,
     /// How far its system's clock is ahead.
     pub clock_offset_ms: i64,
     /// Its time since the boot runs at this many thousandths of the true one.
@@ -82,6 +84,7 @@ impl SimMachine {
             disk_stalled_until: Duration::ZERO,
             disk_full_until: None,
             may_fail: false,
+            has_inner_damage: false,
             clock_offset_ms: rng.below(2_000) as i64 - 1_000,
             clock_rate: 970 + rng.below(61) as u32,
             booted: Duration::from_secs(1 + rng.below(1_000)),

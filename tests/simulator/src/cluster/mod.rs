@@ -211,7 +211,12 @@ impl SimCluster {
             return self.join(at);
         }
         match machine.start(self.time, self.bug, &mut self.rng) {
-            Ok(()) => self.checks.compare(at, machine.engine().expect("started")),
+            Ok(()) => {
+                let store = machine.engine().expect("started").store();
+                machine.has_inner_damage |=
+                    self.in_doubt == Some(at) && !store.known_damage().is_empty();
+                self.checks.compare(at, machine.engine().expect("started"))
+            }
             Err(error) => self.failed(at, error),
         }
     }

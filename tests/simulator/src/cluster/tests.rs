@@ -10,7 +10,7 @@ use super::{ALL_DATA, ClusterLayout, DAMAGING_SEEDS_FROM, WITH_LEARNERS, WITH_PA
 /// Scenarios of a default run.
 const SEEDS: Range<u64> = 0..8;
 /// Seeds that found a bug.
-const REGRESSION_SEEDS: [u64; 2] = [1523, 1779];
+const REGRESSION_SEEDS: [u64; 3] = [1523, 1779, 2602];
 
 /// Events that a default run must contain.
 const EXPECTED: [&str; 26] = [
