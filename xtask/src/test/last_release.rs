@@ -27,6 +27,10 @@ const CORRECTED: &[(&str, &str)] = &[
         "it expects that `troika import` ends without a verdict; the other lines and the exit code are the same",
     ),
     (
+        "rocketmq.Mqadmin rocketmq-5.5",
+        "it expects the words \"Troika has no lite topics\"; the tools for them are still refused, with the same code",
+    ),
+    (
         "cluster upgrade of a held machine version",
         "it expects that the newest machine version is 5; today's scenario of that name takes the same steps",
     ),
