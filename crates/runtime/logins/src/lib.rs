@@ -21,6 +21,7 @@ mod asker;
 mod backend;
 mod cache;
 mod chain;
+pub mod der;
 mod health;
 mod http_backend;
 mod ldap;

@@ -9,7 +9,6 @@ use server::net::tls::certificates;
 use server::net::tls::client_name::distinguished_name;
 use server::net::tls::details::TlsDetails;
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
 use x509_cert::time::Time;
 
 /// Adds the TLS fields to the row of a connection.
@@ -21,7 +20,7 @@ pub(crate) fn add_details(details: &TlsDetails, row: &mut RabbitConnection) {
     // All supported ciphers authenticate the data themselves.
     row.ssl_hash = Some("aead".into());
     let certificate = details.certificate.as_ref();
-    if let Some(Ok(certificate)) = certificate.map(|der| Certificate::from_der(der)) {
+    if let Some(Ok(certificate)) = certificate.map(|der| logins::der::decode::<Certificate>(der)) {
         let certificate = certificate.tbs_certificate;
         let validity = certificate.validity;
         let (start, end) = (validity.not_before, validity.not_after);

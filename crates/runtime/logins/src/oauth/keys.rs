@@ -12,7 +12,6 @@ use config::logins::oauth::TokenKey;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use serde_json::Value;
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
 use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
@@ -87,7 +86,9 @@ impl SigningKey {
         });
         let key = sections.find_map(|(label, der)| match label {
             "RSA PUBLIC KEY" => Some(Ok(DecodingKey::from_rsa_der(&der))),
-            "PUBLIC KEY" => Some(public_key(SubjectPublicKeyInfoOwned::from_der(&der).ok())),
+            "PUBLIC KEY" => Some(public_key(
+                crate::der::decode::<SubjectPublicKeyInfoOwned>(&der).ok(),
+            )),
             "CERTIFICATE" => Some(key_in_certificate(&der)),
             _ => None,
         });
@@ -201,7 +202,7 @@ fn rsa_key(modulus: &[u8], exponent: &[u8]) -> Result<DecodingKey, String> {
 }
 
 fn key_in_certificate(der: &[u8]) -> Result<DecodingKey, &'static str> {
-    let certificate = Certificate::from_der(der).ok();
+    let certificate = crate::der::decode::<Certificate>(der).ok();
     public_key(certificate.map(|it| it.tbs_certificate.subject_public_key_info))
 }
 

@@ -6,7 +6,6 @@ use api::answer::CertificateRow;
 use config::TlsConfig;
 use rustls::pki_types::CertificateDer;
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
 use x509_cert::time::Time;
 
 use super::client_name::distinguished_name;
@@ -54,8 +53,9 @@ pub fn read(file: &Path) -> Result<Vec<Certificate>, String> {
 }
 
 fn parse(certificates: &[CertificateDer<'_>]) -> Result<Vec<Certificate>, String> {
-    let parse =
-        |der: &CertificateDer<'_>| Certificate::from_der(der).map_err(|error| error.to_string());
+    let parse = |der: &CertificateDer<'_>| {
+        logins::der::decode::<Certificate>(der).map_err(|error| error.to_string())
+    };
     certificates.iter().map(parse).collect()
 }
 

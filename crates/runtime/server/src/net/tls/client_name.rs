@@ -10,7 +10,7 @@ use config::{CertLoginFrom, CertLoginSanType, TlsConfig};
 use x509_cert::Certificate;
 use x509_cert::attr::{AttributeTypeAndValue, AttributeValue};
 use x509_cert::der::asn1::ObjectIdentifier;
-use x509_cert::der::{Decode, Tag, Tagged};
+use x509_cert::der::{Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::Name;
@@ -51,7 +51,7 @@ const ATTRIBUTES: [(&str, ObjectIdentifier); 16] = [
 
 /// The user of a verified certificate; `None` if it does not name one.
 pub fn client_name(certificate: &[u8], config: &TlsConfig) -> Option<String> {
-    let certificate = Certificate::from_der(certificate).ok()?;
+    let certificate = logins::der::decode::<Certificate>(certificate).ok()?;
     let name = match config.cert_login_from {
         CertLoginFrom::Subject => distinguished_name(&certificate.tbs_certificate.subject),
         CertLoginFrom::CommonName => common_name(&certificate.tbs_certificate.subject),

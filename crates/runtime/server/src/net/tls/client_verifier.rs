@@ -45,7 +45,9 @@ impl ClientVerifier {
         lists: &[CertificateRevocationListDer<'static>],
         depth_max: Option<usize>,
     ) -> Result<ClientVerifier, x509_cert::der::Error> {
-        let authorities = authorities.iter().flat_map(|it| Certificate::from_der(it));
+        let authorities = authorities
+            .iter()
+            .flat_map(|it| logins::der::decode::<Certificate>(it));
         let authorities = Vec::from_iter(authorities.map(|one| one.tbs_certificate));
         Ok(ClientVerifier {
             webpki,
@@ -66,7 +68,7 @@ impl ClientVerifier {
             return Ok(intermediates.to_vec());
         };
         let parse = |der: &[u8]| {
-            Certificate::from_der(der)
+            logins::der::decode::<Certificate>(der)
                 .map(|it| it.tbs_certificate)
                 .map_err(unreadable)
         };
@@ -118,7 +120,7 @@ impl ClientVerifier {
 
 /// `None` for other versions, and for what is no certificate.
 pub(super) fn version_1(der: &[u8]) -> Option<Certificate> {
-    let certificate = Certificate::from_der(der).ok()?;
+    let certificate = logins::der::decode::<Certificate>(der).ok()?;
     let own = &certificate.tbs_certificate;
     (own.version == Version::V1 && own.extensions.is_none()).then_some(certificate)
 }

@@ -14,7 +14,6 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use x509_cert::Certificate;
 use x509_cert::crl::CertificateList;
-use x509_cert::der::Decode;
 
 use super::pem;
 
@@ -88,7 +87,7 @@ impl Authority<'_> {
             let unreadable = || IssueError::Unreadable(path.clone());
             let der = pem::read::<CertificateDer<'_>>(&path, "certificate");
             let der = der.map_err(|_| unreadable())?.swap_remove(0);
-            let certificate = Certificate::from_der(&der).map_err(|_| unreadable())?;
+            let certificate = logins::der::decode::<Certificate>(&der).map_err(|_| unreadable())?;
             let serial = certificate.tbs_certificate.serial_number;
             revoked.push(revocation(serial.as_bytes(), SystemTime::now()));
         }
@@ -125,7 +124,7 @@ fn read_revoked(path: &Path) -> Result<Vec<RevokedCertParams>, IssueError> {
     let lists = pem::read::<CertificateRevocationListDer<'_>>(path, "revocation list");
     let mut revoked = Vec::new();
     for der in lists.map_err(|_| unreadable())? {
-        let list = CertificateList::from_der(&der).map_err(|_| unreadable())?;
+        let list = logins::der::decode::<CertificateList>(&der).map_err(|_| unreadable())?;
         revoked.extend(list.tbs_cert_list.revoked_certificates.unwrap_or_default());
     }
     let revoked = revoked.iter().map(|one| {

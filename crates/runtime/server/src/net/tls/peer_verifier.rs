@@ -20,7 +20,6 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
 
 use super::client_verifier::{check_validity, verify_tls12_signature, verify_tls13_signature};
 use super::files::FileVersions;
@@ -111,8 +110,8 @@ impl ServerCertVerifier for PeerVerifier {
         let verify = |intermediates: &[CertificateDer<'_>]| {
             let verified = match listed.iter().any(|it| it == own) {
                 true => {
-                    let parsed =
-                        Certificate::from_der(own).or(Err(CertificateError::BadEncoding))?;
+                    let parsed = logins::der::decode::<Certificate>(own)
+                        .or(Err(CertificateError::BadEncoding))?;
                     check_validity(&parsed, now)?;
                     verify_server_name(&ParsedCertificate::try_from(own)?, name)
                 }

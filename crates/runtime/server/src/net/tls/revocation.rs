@@ -21,7 +21,7 @@ use std::task::{Context, Poll, Waker};
 use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_cert::crl::CertificateList;
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::Encode;
 use x509_cert::{Certificate, TbsCertificate};
 
 use super::client_name::distinguished_name;
@@ -60,7 +60,7 @@ impl RevocationLists {
     ) -> Result<RevocationLists, x509_cert::der::Error> {
         let mut read = RevocationLists::default();
         for der in lists {
-            let list = CertificateList::from_der(der)?.tbs_cert_list;
+            let list = logins::der::decode::<CertificateList>(der)?.tbs_cert_list;
             let named = authorities.iter().filter(|it| it.subject == list.issuer);
             let signature = if named.clone().next().is_none() {
                 ListSignature::Unchecked(der.clone())
@@ -84,7 +84,7 @@ impl RevocationLists {
         if self.lists.is_empty() {
             return Ok(());
         }
-        let certificate = Certificate::from_der(der).map_err(unreadable)?;
+        let certificate = logins::der::decode::<Certificate>(der).map_err(unreadable)?;
         let certificate = &certificate.tbs_certificate;
         match self.of_issuer(certificate) {
             [] if needs_list => Err(CertificateError::UnknownRevocationStatus),
@@ -100,7 +100,9 @@ impl RevocationLists {
 
     /// The subject of a certificate in the chain that its authority has revoked.
     fn revoked_in(&self, chain: &[CertificateDer<'_>]) -> Option<String> {
-        let chain = chain.iter().flat_map(|der| Certificate::from_der(der));
+        let chain = chain
+            .iter()
+            .flat_map(|der| logins::der::decode::<Certificate>(der));
         let chain = Vec::from_iter(chain.map(|it| it.tbs_certificate));
         let is_genuine = |list: &RevocationList| match &list.signature {
             ListSignature::Right => true,

@@ -15,7 +15,7 @@ use std::path::Path;
 use config::{StorePassword, TlsConfig};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::Certificate;
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::Encode;
 
 use super::pem;
 
@@ -127,7 +127,14 @@ impl KeyStoreContent {
             .load_private_key(key.clone_key());
         let signer =
             signer.map_err(|_| "its key is not of RSA with 2048 bits or more, ECDSA or Ed25519")?;
-        let parse = |der: Vec<u8>| Some((Certificate::from_der(&der).ok()?.tbs_certificate, der));
+        let parse = |der: Vec<u8>| {
+            Some((
+                logins::der::decode::<Certificate>(&der)
+                    .ok()?
+                    .tbs_certificate,
+                der,
+            ))
+        };
         let all = self.chains.into_iter().chain(self.trusted);
         let mut others: Vec<_> = all.filter_map(parse).collect();
         let own = signer.public_key();
