@@ -4,7 +4,7 @@
 //! A body is not parsed, because it may be cut. It is shown as JSON if it begins with `{`, `[` or `"`. Escapes that
 //! JSON requires stay, so a valid document keeps its meaning.
 
-/// The most that a search copies of a body at a time, besides the length of the text.
+/// About how much of a body a search copies at a time, besides the length of the text.
 const WINDOW_BYTES: usize = 64 << 10;
 
 fn is_json(body: &[u8]) -> bool {
@@ -27,7 +27,7 @@ fn escaped_character(bytes: &[u8]) -> Option<(char, usize)> {
     (!is_needed).then_some((character, 6 * character.len_utf16()))
 }
 
-/// Appends the start of `rest` without its escapes, until `out` has `length` bytes. Returns what is left.
+/// Appends the start of `rest` without its escapes, until `out` has at least `length` bytes. Returns what is left.
 fn unescape<'a>(mut rest: &'a [u8], out: &mut Vec<u8>, length: usize) -> &'a [u8] {
     while !rest.is_empty() && out.len() < length {
         if let Some((character, escape_bytes)) = escaped_character(rest) {
@@ -35,7 +35,10 @@ fn unescape<'a>(mut rest: &'a [u8], out: &mut Vec<u8>, length: usize) -> &'a [u8
             rest = &rest[escape_bytes..];
         } else {
             // The second of two backslashes begins no escape.
-            let (plain, later) = rest.split_at(if rest.starts_with(br"\\") { 2 } else { 1 });
+            let first = if rest.starts_with(br"\\") { 2 } else { 1 };
+            let following = &rest[first..rest.len().min(WINDOW_BYTES)];
+            let run = memchr::memchr(b'\\', following).unwrap_or(following.len());
+            let (plain, later) = rest.split_at(first + run);
             out.extend_from_slice(plain);
             rest = later;
         }
@@ -97,7 +100,8 @@ mod tests {
 
     #[test]
     fn a_text_is_found_in_both_forms_and_across_windows() {
-        for padding in WINDOW_BYTES..WINDOW_BYTES + 20 {
+        let ends = [WINDOW_BYTES, 2 * WINDOW_BYTES];
+        for padding in ends.into_iter().flat_map(|end| end - 20..end + 20) {
             let body = format!(r#"["{}\u4e0a\u6d77"]"#, "x".repeat(padding));
             for (text, is_found) in [("x上海", true), (r"\u4e0a", true), ("海上", false)] {
                 assert_eq!(contains(body.as_bytes(), text), is_found, "{text}");

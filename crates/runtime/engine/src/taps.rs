@@ -4,9 +4,10 @@
 //! those that match until they are read. Without taps, this costs one comparison per step.
 //!
 //! Invariants:
-//! - A tap examines at most [`UNITS_PER_MS`] messages per millisecond, fewer if it reads bodies, so
-//!   that it cannot slow down the clients. It counts those that it had to leave out.
-//! - It keeps at most [`UNREAD_BYTES_MAX`] bytes, or one larger message.
+//! - A tap examines at most [`UNITS_PER_MS`] messages per millisecond, so that it cannot slow down the clients. It
+//!   counts those that it had to leave out. The taps that read bodies share that rate, and pay for each byte.
+//! - A tap with half of its budget may go into debt for a large body, but only one does so for each message.
+//! - A tap keeps at most [`UNREAD_BYTES_MAX`] bytes, or one larger message. All taps share one copy of a message.
 //! - A tap that is not read for [`IDLE_MS_MAX`] is removed, and after [`ABANDONED_MS`] if a new one needs its place.
 //! - Only its [`TapOwner`] reads it. Restricted owners cannot take all places, and get no larger message.
 
@@ -33,10 +34,10 @@ const IDLE_MS_MAX: u64 = 10_000;
 const ABANDONED_MS: u64 = 3000;
 const UNREAD_BYTES_MAX: usize = 4 << 20;
 /// A unit is one message, or [`UNIT_BYTES`] that are searched for a text.
-const UNITS_PER_MS: u64 = 50;
+const UNITS_PER_MS: i64 = 50;
 const UNIT_BYTES: usize = 256;
 /// Units that are kept for a burst.
-const UNITS_MAX: u64 = 10_000;
+const UNITS_MAX: i64 = 10_000;
 
 #[derive(Default)]
 pub struct MessageTaps {
@@ -77,12 +78,31 @@ impl Passage<'_> {
 }
 
 pub struct PassedMessage {
-    pub record: Vec<u8>,
+    pub record: Arc<[u8]>,
     pub passage: Passage<'static>,
     pub at: Millis,
 }
 
-pub type TapCondition = Box<dyn Fn(&Record<'_>, &Passage<'_>) -> bool + Send>;
+type PlaceTest = Box<dyn Fn(&Record<'_>, &Passage<'_>) -> bool + Send>;
+
+/// Which messages a tap keeps.
+pub struct TapCondition {
+    /// Whether a message passes the followed place. It must be quick.
+    pub is_at_place: PlaceTest,
+    /// Is asked only for the messages at that place.
+    pub is_selected: Box<dyn Fn(&Record<'_>) -> bool + Send>,
+    /// Whether `is_selected` takes longer for a larger message.
+    pub reads_bodies: bool,
+}
+
+/// A message on its way past the taps.
+struct OfferedMessage<'a> {
+    bytes: &'a [u8],
+    passage: &'a Passage<'a>,
+    copy: Option<Arc<[u8]>>,
+    /// A tap has gone into debt to search it.
+    has_caused_debt: bool,
+}
 
 /// Who has opened a tap, and for what.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -97,9 +117,8 @@ struct MessageTap {
     id: u64,
     owner: TapOwner,
     condition: TapCondition,
-    reads_bodies: bool,
-    /// How much the tap may still examine.
-    units: u64,
+    /// How much the tap may still examine. It is negative after the search of a very large body.
+    units: i64,
     read_at: Millis,
     unread: TapReading,
 }
@@ -115,13 +134,7 @@ pub struct TapReading {
 
 impl MessageTaps {
     /// `None` if there are too many.
-    pub fn open(
-        &mut self,
-        owner: TapOwner,
-        condition: TapCondition,
-        reads_bodies: bool,
-        now: Millis,
-    ) -> Option<u64> {
+    pub fn open(&mut self, owner: TapOwner, condition: TapCondition, now: Millis) -> Option<u64> {
         self.advance(now);
         if !self.has_room(&owner) {
             self.taps
@@ -135,7 +148,6 @@ impl MessageTaps {
             id: self.opened,
             owner,
             condition,
-            reads_bodies,
             units: UNITS_MAX,
             read_at: now,
             unread: TapReading::default(),
@@ -164,11 +176,16 @@ impl MessageTaps {
 
     /// Must be called at the start of a step.
     pub fn advance(&mut self, now: Millis) {
-        let passed = now.since(self.now);
+        let gained = now.since(self.now).min(IDLE_MS_MAX) as i64 * UNITS_PER_MS;
         self.now = now;
+        let searching = self.taps.iter().filter(|tap| tap.condition.reads_bodies);
+        let searching = searching.count() as i64;
         self.taps.retain_mut(|tap| {
-            let gained = passed.saturating_mul(UNITS_PER_MS);
-            tap.units = tap.units.saturating_add(gained).min(UNITS_MAX);
+            let sharers = match tap.condition.reads_bodies {
+                true => searching,
+                false => 1,
+            };
+            tap.units = (tap.units + gained / sharers).min(UNITS_MAX);
             now.since(tap.read_at) < IDLE_MS_MAX
         });
     }
@@ -269,52 +286,70 @@ impl MessageTaps {
         }
     }
 
-    fn offer(&mut self, record: &[u8], passage: &Passage<'_>) {
+    fn offer(&mut self, bytes: &[u8], passage: &Passage<'_>) {
+        let mut message = OfferedMessage {
+            bytes,
+            passage,
+            copy: None,
+            has_caused_debt: false,
+        };
         for tap in &mut self.taps {
-            tap.offer(record, passage, self.now);
+            tap.offer(&mut message, self.now);
         }
     }
 }
 
 impl MessageTap {
-    fn offer(&mut self, bytes: &[u8], passage: &Passage<'_>, now: Millis) {
-        let searched = if self.reads_bodies { bytes.len() } else { 0 };
-        let units = 1 + (searched / UNIT_BYTES) as u64;
-        // A body that is larger than the budget is examined when the budget is full.
-        if self.units < units.min(UNITS_MAX) {
+    fn offer(&mut self, message: &mut OfferedMessage<'_>, now: Millis) {
+        if self.units <= 0 {
             self.unread.missed += 1;
             return;
         }
-        self.units = self.units.saturating_sub(units);
-        let Ok(record) = Record::decode(bytes) else {
+        self.units -= 1;
+        let Ok(record) = Record::decode(message.bytes) else {
             return;
         };
-        if !(self.condition)(&record, passage) {
+        if !(self.condition.is_at_place)(&record, message.passage) {
             return;
         }
-        if self.owner.user.is_some() && bytes.len() > UNREAD_BYTES_MAX {
+        if self.condition.reads_bodies {
+            let units = (message.bytes.len() / UNIT_BYTES) as i64;
+            if units > self.units {
+                if self.units < UNITS_MAX / 2 || message.has_caused_debt {
+                    self.unread.missed += 1;
+                    return;
+                }
+                message.has_caused_debt = true;
+            }
+            self.units -= units;
+        }
+        if !(self.condition.is_selected)(&record) {
+            return;
+        }
+        if self.owner.user.is_some() && message.bytes.len() > UNREAD_BYTES_MAX {
             self.unread.missed += 1;
         } else {
-            self.unread.push(bytes, passage, now);
+            self.unread.push(message, now);
         }
     }
 }
 
 impl TapReading {
-    fn push(&mut self, record: &[u8], passage: &Passage<'_>, at: Millis) {
-        let places_bytes = match passage {
+    fn push(&mut self, message: &mut OfferedMessage<'_>, at: Millis) {
+        let places_bytes = match message.passage {
             Passage::Stored(places) => size_of_val::<[Destination]>(places),
             Passage::Delivered { .. } => 0,
         };
-        let bytes = size_of::<PassedMessage>() + record.len() + places_bytes;
+        let bytes = size_of::<PassedMessage>() + message.bytes.len() + places_bytes;
         if self.bytes > 0 && self.bytes + bytes > UNREAD_BYTES_MAX {
             self.missed += 1;
             return;
         }
         self.bytes += bytes;
+        let record = message.copy.get_or_insert_with(|| message.bytes.into());
         self.messages.push(PassedMessage {
-            record: record.to_vec(),
-            passage: passage.clone().into_owned(),
+            record: Arc::clone(record),
+            passage: message.passage.clone().into_owned(),
             at,
         });
     }
@@ -345,18 +380,31 @@ mod tests {
         bytes
     }
 
-    /// Taps for messages with the key `a`, or for bodies.
-    fn taps(reads_bodies: bool) -> MessageTaps {
+    /// Selects all messages with the key `a`.
+    fn condition(reads_bodies: bool) -> TapCondition {
+        TapCondition {
+            is_at_place: Box::new(|record, _| record.envelope.key == "a"),
+            is_selected: Box::new(|_| true),
+            reads_bodies,
+        }
+    }
+
+    fn taps(count: u64, reads_bodies: bool) -> MessageTaps {
         let mut taps = MessageTaps::default();
-        let condition = |record: &Record<'_>, _: &Passage<'_>| record.envelope.key == "a";
-        assert_eq!(
-            taps.open(OPERATOR, Box::new(condition), reads_bodies, Millis(0)),
-            Some(1)
-        );
+        for id in 1..=count {
+            let opened = taps.open(OPERATOR, condition(reads_bodies), Millis(0));
+            assert_eq!(opened, Some(id));
+        }
         taps
     }
 
-    fn offer(taps: &mut MessageTaps, record: &[u8], times: u64) {
+    /// How many messages each tap has kept.
+    fn kept(taps: &mut MessageTaps, now: Millis) -> Vec<usize> {
+        let ids = 1..=taps.opened;
+        Vec::from_iter(ids.map(|id| taps.read(id, &OPERATOR, now).unwrap().messages.len()))
+    }
+
+    fn offer(taps: &mut MessageTaps, record: &[u8], times: i64) {
         for _ in 0..times {
             taps.offer(record, &Passage::Stored(Cow::Borrowed(&[])));
         }
@@ -364,7 +412,7 @@ mod tests {
 
     #[test]
     fn a_tap_keeps_messages_that_match() {
-        let mut taps = taps(false);
+        let mut taps = taps(1, false);
         offer(&mut taps, &record("a", 3), 2);
         offer(&mut taps, &record("b", 3), 2);
         let reading = taps.read(1, &OPERATOR, Millis(0)).unwrap();
@@ -378,7 +426,7 @@ mod tests {
 
     #[test]
     fn a_tap_examines_and_keeps_a_limited_number_of_messages() {
-        let mut taps = taps(false);
+        let mut taps = taps(1, false);
         offer(&mut taps, &record("b", 3), UNITS_MAX + 7);
         assert_eq!(taps.read(1, &OPERATOR, Millis(0)).unwrap().missed, 7);
         taps.advance(Millis(2));
@@ -393,16 +441,38 @@ mod tests {
     }
 
     #[test]
-    fn searching_bodies_costs_more() {
-        let mut taps = taps(true);
-        let body = record("b", UNIT_BYTES * (UNITS_MAX as usize + 1));
-        offer(&mut taps, &body, 2);
-        assert_eq!(taps.read(1, &OPERATOR, Millis(0)).unwrap().missed, 1);
+    fn one_tap_searches_a_very_large_body_and_pays_for_all_of_it() {
+        let mut taps = taps(2, true);
+        let bytes = UNIT_BYTES * 3 * UNITS_MAX as usize;
+        offer(&mut taps, &record("b", bytes), 3);
+        let large = record("a", bytes);
+        for expected in [[1, 0], [0, 1], [0, 0]] {
+            offer(&mut taps, &large, 1);
+            assert_eq!(kept(&mut taps, Millis(0)), expected);
+        }
+        // One tap alone would have paid by then.
+        let paid = (3 * UNITS_MAX / UNITS_PER_MS) as u64;
+        for (now, expected) in [(paid, [0, 0]), (2 * paid, [1, 0])] {
+            taps.advance(Millis(now));
+            offer(&mut taps, &large, 1);
+            assert_eq!(kept(&mut taps, Millis(now)), expected);
+        }
+    }
+
+    #[test]
+    fn taps_share_the_copy_of_a_message() {
+        let mut taps = taps(2, false);
+        offer(&mut taps, &record("a", 3), 1);
+        let [first, second] = [1, 2].map(|id| taps.read(id, &OPERATOR, Millis(0)).unwrap());
+        assert!(Arc::ptr_eq(
+            &first.messages[0].record,
+            &second.messages[0].record
+        ));
     }
 
     #[test]
     fn a_tap_that_nobody_reads_is_removed() {
-        let mut taps = taps(false);
+        let mut taps = taps(1, false);
         taps.advance(Millis(IDLE_MS_MAX - 1));
         assert!(taps.read(1, &OPERATOR, Millis(IDLE_MS_MAX - 1)).is_some());
         taps.advance(Millis(2 * IDLE_MS_MAX));
@@ -416,7 +486,7 @@ mod tests {
             user: Some(name.into()),
             subject: String::new(),
         };
-        let mut open = |owner, ms| taps.open(owner, Box::new(|_, _| true), false, Millis(ms));
+        let mut open = |owner, ms| taps.open(owner, condition(false), Millis(ms));
         let opened =
             ["a", "a", "a", "b", "b", "c", "c", "d"].map(|name| open(user(name), 0).is_some());
         assert_eq!(opened, [true, true, false, true, true, true, true, false]);

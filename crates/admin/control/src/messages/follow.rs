@@ -34,20 +34,21 @@ pub(crate) fn open(
     // Without a virtual host, messages of all are followed.
     let namespace = request.vhost.as_ref().map(|_| scopes[0].namespace());
     let filter = MessageFilter::new(handle, &request.selection)?;
-    let reads_bodies = filter.reads_bodies();
-    let condition = move |record: &Record<'_>, passage: &Passage<'_>| {
+    let is_at_place = move |record: &Record<'_>, passage: &Passage<'_>| {
         let is_followed = |places: &Vec<FollowedPlace>| {
             let mut places = places.iter();
             places.any(|place| place.is_part_of(record, passage))
         };
         namespace.is_none_or(|wanted| record.envelope.namespace == wanted)
             && places.as_ref().is_none_or(is_followed)
-            && filter.matches(None, record)
     };
     let opening = OpenTap {
         owner: TapOwner::default(),
-        condition: Box::new(condition),
-        reads_bodies,
+        condition: TapCondition {
+            reads_bodies: filter.reads_bodies(),
+            is_at_place: Box::new(is_at_place),
+            is_selected: Box::new(move |record| filter.matches(None, record)),
+        },
     };
     Ok(OpenedTap {
         tap: opening.run(handle)?,
@@ -170,7 +171,6 @@ pub(super) fn row(
 pub(super) struct OpenTap {
     pub owner: TapOwner,
     pub condition: TapCondition,
-    pub reads_bodies: bool,
 }
 
 impl OpenTap {
@@ -189,7 +189,7 @@ impl LoopQuery for OpenTap {
     fn answer(self, view: &mut LoopView<'_>) -> Option<u64> {
         let now = view.event_loop.now;
         let taps = &mut view.event_loop.engine.taps;
-        taps.open(self.owner, self.condition, self.reads_bodies, now)
+        taps.open(self.owner, self.condition, now)
     }
 }
 

@@ -11,7 +11,7 @@ use broker::id::NamespaceId;
 use broker::record::Record;
 use broker::topology::{Action, Pattern, TopologyScope};
 use declarations::resource::Resource;
-use engine::taps::{Passage, TapOwner};
+use engine::taps::{Passage, TapCondition, TapOwner};
 use gateway::guard::StoredRights;
 use server::mailbox::{ControlHandle, TakeTopology};
 
@@ -78,13 +78,16 @@ pub(crate) fn read(
         });
     }
     let filter = MessageFilter::new(handle, &request.selection)?;
-    let opening = OpenTap {
-        owner,
+    let keys = source.keys.clone();
+    let condition = TapCondition {
         reads_bodies: filter.reads_bodies() || source.backtracks(),
-        condition: Box::new(move |record: &Record<'_>, passage: &Passage<'_>| {
-            source.has(record, passage) && filter.matches(None, record)
+        is_at_place: Box::new(move |record, passage| source.has(record, passage)),
+        is_selected: Box::new(move |record| {
+            let has_key = |keys: &Pattern| keys.matches(record.envelope.key);
+            keys.as_ref().is_none_or(has_key) && filter.matches(None, record)
         }),
     };
+    let opening = OpenTap { owner, condition };
     Ok(TailProgress {
         tail: opening.run(handle)?,
         is_new: true,
@@ -146,6 +149,7 @@ impl TailedSource {
             .contains(Pattern::MANY)
     }
 
+    /// Whatever its key is.
     fn has(&self, record: &Record<'_>, passage: &Passage<'_>) -> bool {
         let envelope = &record.envelope;
         matches!(passage, Passage::Stored(_))
@@ -154,9 +158,5 @@ impl TailedSource {
                 TailedPlace::Store(place) => place.is_part_of(record, passage),
                 TailedPlace::Exchange(name) => *envelope.address == **name,
             }
-            && self
-                .keys
-                .as_ref()
-                .is_none_or(|keys| keys.matches(envelope.key))
     }
 }
