@@ -23,17 +23,26 @@ const MEMBER_PATIENCE: Duration = Duration::from_secs(2);
 const ADDRESS_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The size of the process, and its limit. Unlike the overview, it waits for no worker of a member that hangs.
-struct MeasureProcess;
+pub(crate) struct MeasureProcess;
+
+pub(crate) struct ProcessSize {
+    resident_bytes: Option<u64>,
+    /// Without the pages of the program.
+    pub heap_bytes: Option<u64>,
+    pub limit_bytes: Option<u64>,
+}
 
 impl LoopQuery for MeasureProcess {
-    type Answer = (Option<u64>, Option<u64>);
+    type Answer = ProcessSize;
     const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        (
-            view.monitor.measure().resident_bytes,
-            view.monitor.limits().memory_max(),
-        )
+        let usage = view.monitor.measure();
+        ProcessSize {
+            resident_bytes: usage.resident_bytes,
+            heap_bytes: usage.heap_bytes,
+            limit_bytes: view.monitor.limits().memory_max(),
+        }
     }
 }
 
@@ -95,7 +104,7 @@ pub(crate) fn report(state: &ControlState) -> Result<MemoryOfNodes, LoopEnded> {
 /// The holders of this node, in any role.
 pub(crate) fn holders(state: &ControlState) -> Result<MemoryHolders, LoopEnded> {
     let topology = state.handle.ask(InAnyRole(TakeTopology))?;
-    let (process_bytes, limit_bytes) = state.handle.ask(MeasureProcess)?;
+    let size = state.handle.ask(MeasureProcess)?;
     let report = topology.memory().report(LISTED_MAX);
     let connections = match at_leader(&state.handle, &report.connections, &topology) {
         Err(LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. }) => {
@@ -112,8 +121,8 @@ pub(crate) fn holders(state: &ControlState) -> Result<MemoryHolders, LoopEnded> 
     let users = report.users.iter().filter(|it| it.1 > 0);
     let vhosts = report.namespaces.iter().filter(|it| it.1 > 0);
     Ok(MemoryHolders {
-        process_bytes,
-        limit_bytes,
+        process_bytes: size.resident_bytes,
+        limit_bytes: size.limit_bytes,
         kinds,
         users: Vec::from_iter(users.map(|(id, bytes)| held(&user_name(id), *bytes))),
         vhosts: Vec::from_iter(

@@ -33,6 +33,7 @@ use server::parts::ServiceContext;
 
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
+use super::messages::reading_turns::{ReadingTurn, ReadingTurns};
 use super::messages::receivers::Receivers;
 use super::messages::{
     dead_letters, explain, follow, hashes, history, scheduled, show, tail, timelines,
@@ -115,6 +116,7 @@ pub struct ControlState {
     pub rates: Arc<crate::rates::LastRates>,
     pub tables: Arc<ServiceTables>,
     pub receivers: Arc<Receivers>,
+    pub reading_turns: Arc<ReadingTurns>,
     pub restored_upload: Arc<crate::restore::RecordUpload>,
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
@@ -253,6 +255,7 @@ impl ControlState {
             group_progress: Arc::default(),
             tables: Arc::default(),
             receivers: Arc::default(),
+            reading_turns: Arc::default(),
             restored_upload: Arc::default(),
             default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
@@ -383,7 +386,24 @@ impl ControlState {
         NodeIdentity { name, role }
     }
 
+    /// Waits for a turn, if the request shows stored messages.
+    fn reading_turn(
+        &self,
+        request: &ControlRequest,
+    ) -> Result<Option<ReadingTurn<'_>>, ControlError> {
+        let (ControlRequest::Peek(_)
+        | ControlRequest::Find(_)
+        | ControlRequest::Scheduled(_)
+        | ControlRequest::TimelinePart(_)) = request
+        else {
+            return Ok(None);
+        };
+        let limit = self.handle.ask(memory::MeasureProcess)?.limit_bytes;
+        Ok(Some(self.reading_turns.take(limit)))
+    }
+
     fn execute(&self, request: &ControlRequest, emit: EmitRow<'_>) -> Result<Value, ControlError> {
+        let _turn = self.reading_turn(request)?;
         match request {
             ControlRequest::Status => Ok(to_json(&self.with_leaders_totals(status::status(self)?))),
             ControlRequest::Node => Ok(to_json(&self.identity())),

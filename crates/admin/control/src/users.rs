@@ -9,6 +9,7 @@ use api::request::{
 };
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
+use broker::memory::MEMORY_LIMIT_MIN;
 use broker::topology::{
     NamespaceAccess, PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange,
     UserOrigin, UserSpec, compile_pattern,
@@ -16,6 +17,7 @@ use broker::topology::{
 use config::password::PasswordHashing;
 use config::{PasswordRule, SecretKey, password};
 use declarations::rocketmq::acl_decision;
+use engine::megabytes;
 use gateway::access::stored_topic_pattern;
 use logins::Steps;
 use serde_json::{Map, Value};
@@ -30,12 +32,17 @@ use super::changes::change_in;
 use super::lists::scope;
 use crate::error::ControlError;
 use crate::login_check;
+use crate::memory::MeasureProcess;
 use crate::rabbitmq::limits;
 use crate::rabbitmq::users::LOOPBACK_USER;
 use crate::service::ControlState;
 
 /// Changes of a list of users that the event loop makes in one step.
 const CHANGES_AT_ONCE: usize = 128;
+/// What a new user of a list needs, or one of its permissions.
+const LISTED_OBJECT_BYTES: u64 = 800;
+/// A list that needs less is accepted at any size of the process, like a single user.
+const SMALL_LIST_BYTES: u64 = 256 << 10;
 
 pub(super) fn add_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
     let _alone = handle.lock_rewriting();
@@ -54,6 +61,7 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
     for pattern in &patterns {
         checked_pattern(handle, pattern)?;
     }
+    check_room(handle, list, &draft)?;
     let mut changes = Vec::new();
     for (name, hash) in &list.password_hashes {
         let spec = match draft.user(name) {
@@ -69,8 +77,11 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
         changes.push((NamespaceId::DEFAULT, user));
         changes.extend(listed_permissions(list, name).map(|it| (namespace, it)));
     }
-    let Ok(tried) = ApplyChanges::apply(&mut draft, changes.clone());
-    Result::<(), _>::from_iter(tried)?;
+    for some in changes.chunks(CHANGES_AT_ONCE) {
+        let Ok(tried) = ApplyChanges::apply(&mut draft, some.to_vec());
+        Result::<(), _>::from_iter(tried)?;
+    }
+    drop(draft);
     let mut server = handle;
     after_command(handle, || {
         for some in changes.chunks(CHANGES_AT_ONCE) {
@@ -78,6 +89,33 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
         }
         Ok(())
     })
+}
+
+/// Refuses a list whose new users would take the process beyond its memory limit.
+fn check_room(
+    handle: &ControlHandle,
+    list: &UserList,
+    topology: &Topology,
+) -> Result<(), ControlError> {
+    let names = list.password_hashes.keys();
+    let users = names.filter(|name| topology.user(name).is_none()).count() as u64;
+    let objects = 1 + listed_permissions(list, "").count() as u64;
+    let needed = users * objects * LISTED_OBJECT_BYTES;
+    let size = handle.ask(MeasureProcess)?;
+    let Some((used, limit)) = size.heap_bytes.zip(size.limit_bytes) else {
+        return Ok(());
+    };
+    let free = limit.max(MEMORY_LIMIT_MIN).saturating_sub(used);
+    if needed <= free.max(SMALL_LIST_BYTES) {
+        return Ok(());
+    }
+    handle.limit_met(Limit::MEMORY);
+    Err(ControlError::Refused(format!(
+        "{users} new users need about {} of memory, and {} is free; give the server more memory, or raise \
+         limits.memory_bytes",
+        megabytes(needed),
+        megabytes(free)
+    )))
 }
 
 /// The topic permission is first, because it restricts what the other one allows.

@@ -103,6 +103,24 @@ fn a_list_of_users_gets_passwords_that_can_be_renewed() {
 }
 
 #[test]
+fn a_list_of_users_beyond_the_memory_limit_is_refused_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "limits.memory_bytes = 80_000_000").unwrap();
+    let _server = start(dir);
+    let write = |count| {
+        let rows = (0..count).map(|number| format!("d{number}\n"));
+        fs::write(dir.join("list"), String::from_iter(rows)).unwrap();
+    };
+    let command = format!("user generate --file list {ALL} --topic-permission amq.topic a b");
+    write(35_000);
+    let said = fails(dir, &command, 1);
+    assert!(said.contains("35000 new users need about 84"), "{said}");
+    write(FLEET);
+    assert_eq!(done(dir, &command).lines().count(), FLEET + 1);
+}
+
+#[test]
 fn the_chosen_hash_applies_to_commands_definitions_and_the_file() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

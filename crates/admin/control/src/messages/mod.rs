@@ -1,7 +1,7 @@
 //! What operators ask about messages, and do with them.
 //!
 //! - [`browse`]: reads messages without consuming them, and [`delayed`] those that are in no queue
-//!   yet. A [`selection`] says which ones are meant.
+//!   yet. A [`selection`] says which ones are meant, and [`reading_turns`] how many requests read at a time.
 //! - [`show`]: the messages of a queue or topic, or those that match, wherever they are.
 //! - [`scheduled`]: lists and cancels messages that are not due yet. [`jobs`]: only those of ActiveMQ's scheduler.
 //! - [`follow`]: messages while they pass. [`hashes`]: those of a partition, for a comparison.
@@ -33,6 +33,7 @@ mod jms;
 pub mod jobs;
 mod network_notes;
 mod queue_writing;
+pub mod reading_turns;
 mod receiver;
 pub mod receivers;
 pub(super) mod replays;
