@@ -17,6 +17,7 @@ use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
 use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
+use api::timeline::TimelinePart;
 use broker::limits_met::Limit;
 use config::{ImageData, ListenerName, SharedStore};
 use logins::LoginService;
@@ -394,7 +395,7 @@ impl ControlState {
         let (ControlRequest::Peek(_)
         | ControlRequest::Find(_)
         | ControlRequest::Scheduled(_)
-        | ControlRequest::TimelinePart(_)) = request
+        | ControlRequest::TimelinePart(TimelinePart::Stored(_))) = request
         else {
             return Ok(None);
         };
