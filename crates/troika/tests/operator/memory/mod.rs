@@ -81,8 +81,8 @@ impl MemoryScale {
     }
 }
 
-/// Checks that the size comes down to its limit. A benchmark then prints the size after a fixed time, which
-/// does not depend on the limit.
+/// Checks that the size comes down to its limit. A benchmark then prints the whole size after a fixed time,
+/// which does not depend on the limit.
 fn check_resident(what: &str, server: &MemoryTestServer, bar: u64) {
     let (resident, limit) = (
         server.resident(bar),
@@ -91,7 +91,7 @@ fn check_resident(what: &str, server: &MemoryTestServer, bar: u64) {
     assert!(resident <= limit, "{what}: {resident} bytes, above {limit}");
     if MemoryScale::chosen() != MemoryScale::Ordinary {
         std::thread::sleep(REST);
-        print_figure(what, server.resident_now() as f64 / MB as f64, "MB");
+        print_figure(what, server.whole_size() as f64 / MB as f64, "MB");
     }
 }
 
@@ -171,13 +171,12 @@ impl BacklogSpread {
     }
 }
 
-/// Fills queues, kills the process, and starts it again with all messages. `whole_mb` is the real limit.
-fn waiting(messages: u64, spread: BacklogSpread, whole_mb: u64) {
+/// Fills queues, kills the process, and starts it again with all messages. `limit_mb` is the real limit.
+fn waiting(messages: u64, spread: BacklogSpread, limit_mb: u64) {
     let mut server = MemoryTestServer::start();
     let bar = match MemoryScale::chosen() {
         MemoryScale::Ordinary => server.resident(20 * MB) + 15 * MB,
-        // The whole size is no base now: it falls when the code of the start is released.
-        MemoryScale::Quick | MemoryScale::Million | MemoryScale::Long => whole_mb * MB,
+        MemoryScale::Quick | MemoryScale::Million | MemoryScale::Long => limit_mb * MB,
     };
     let mut client = MemoryAmqpClient::open(server.amqp_port());
     let names = spread.fill(&mut client, messages);

@@ -68,13 +68,17 @@ impl MemoryTestServer {
         }
     }
 
+    /// Without the pages of the program, which come and go, and say nothing about messages.
     pub fn resident_now(&self) -> u64 {
+        self.bytes_of("RssAnon:")
+    }
+
+    pub fn whole_size(&self) -> u64 {
+        self.bytes_of("VmRSS:")
+    }
+
+    fn bytes_of(&self, field: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
-        // Unoptimized code is several times larger, and says nothing about messages.
-        let field = match MemoryScale::chosen() {
-            MemoryScale::Ordinary => "RssAnon:",
-            MemoryScale::Quick | MemoryScale::Million | MemoryScale::Long => "VmRSS:",
-        };
         let line = status.lines().find_map(|line| line.strip_prefix(field));
         let kilobytes: u64 = line
             .and_then(|line| line.split_whitespace().next()?.parse().ok())
