@@ -548,6 +548,8 @@ export const reasons: Record<string, string> = {
     '“{1}”是流：其消息会一直保留，直到过旧或过多',
   'the alarm has ended, but the disk does not take the acknowledgement yet, so a restart could raise it again; make room on the disk':
     '告警已结束，但磁盘暂时无法写入该确认，重启后告警可能再次出现；请释放磁盘空间',
+  '{} new users need about {} of memory, and {} is free; give the server more memory, or raise limits.memory_bytes':
+    '{1} 个新用户约需 {2} 内存，而空闲内存为 {3}；请给服务更多内存，或调高 limits.memory_bytes',
   'a user needs a name': '用户必须有名称',
   'user "{}" already exists': '用户“{1}”已存在',
   'the password is blank': '密码为空',
