@@ -21,6 +21,8 @@ const NODE: NodeId = NodeId(0x7201_ca00_dead_beef_0123_4567_89ab_cdef);
 const LEAVE_CHECKSUMS: u8 = 1;
 /// Edits beyond this offset would only make the file longer.
 const FILE_BYTES_MAX: usize = 64 << 10;
+/// An edited checkpoint can place the end of the log anywhere, and the simulated disk has no sparse files.
+const DISK_BYTES: u64 = 16 << 20;
 
 pub fn run(data: &[u8]) {
     if let Err(error) = edit_and_open(data) {
@@ -34,6 +36,7 @@ pub fn edit_and_open(data: &[u8]) -> Result<Vec<String>, StoreError> {
         return Ok(Vec::new());
     };
     let disk = lived().crash(CrashLoss::Nothing);
+    disk.set_capacity(Some(DISK_BYTES));
     let names: Vec<_> = disk
         .names()
         .into_iter()

@@ -44,6 +44,8 @@ use pieces::{CheckpointPieces, StateParts};
 
 pub(crate) use pieces::StateUse;
 
+/// No log gets this long, and sums of such positions do not overflow.
+const POSITION_MAX: u64 = 1 << 60;
 const HEADER_BYTES: usize = 96;
 const REPLICATED_VERSION: u32 = 2;
 pub(crate) const PREFIX: &str = "checkpoint-";
@@ -274,8 +276,9 @@ impl CheckpointFile {
         let mut segments = Vec::new();
         for _ in 0..segment_count {
             let key = SegmentKey::from_disk(cut.u32()?, cut.u32()?)?;
-            let mut segment = LogSegment::new(key, cut.u64()?);
-            segment.end = cut.u64()?;
+            let mut position = || cut.u64().filter(|it| *it <= POSITION_MAX);
+            let mut segment = LogSegment::new(key, position()?);
+            segment.end = position()?;
             segment.seal = Some(cut.u64()?).filter(|offset| *offset > 0);
             for _ in 0..cut.u32()? {
                 segment.ranges.push(ShardRange::decode_bounds(&mut cut)?);

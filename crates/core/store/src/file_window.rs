@@ -16,6 +16,8 @@ use crate::record_reader::{corrupt, refuse};
 const DIRECT_READ_BYTES_MIN: usize = 8 << 10;
 /// An aligned window reads this much without a system call for the file's length.
 const UNMEASURED_BYTES_MAX: usize = 64 << 10;
+/// The same for a copy.
+const UNMEASURED_COPY_BYTES_MAX: usize = 1 << 20;
 
 /// A buffered part of a file.
 pub(crate) struct FileWindow {
@@ -100,6 +102,10 @@ impl FileWindow {
         {
             return Ok(bytes.to_vec());
         }
+        let count = match count > UNMEASURED_COPY_BYTES_MAX {
+            true => count.min(self.read_size(offset, count)?),
+            false => count,
+        };
         let read = self.file.read_new(count, offset);
         let bytes = read.map_err(StoreError::io(&self.name, "read"))?;
         self.read_bytes += bytes.len() as u64;

@@ -303,7 +303,7 @@ impl LogEntry {
                 start,
                 length: head.record_bytes,
             });
-            start += head.record_bytes;
+            start = start.checked_add(head.record_bytes)?;
         }
         Some(LogEntry(Arc::new(LogEntryInner {
             kind,

@@ -79,7 +79,7 @@ impl<'a> Prefetch<'a> {
         probed.all(|(bounds, ids)| {
             let behind = (3 + ids[0].number() % 13) * BLOCK_BYTES;
             self.file
-                .is_cached((bounds.offset + behind).min(bounds.end - 1))
+                .is_cached((bounds.offset + behind).min(bounds.end.saturating_sub(1)))
         })
     }
 
