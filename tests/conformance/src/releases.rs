@@ -8,7 +8,7 @@ use crate::cache::CacheEntry;
 use crate::{paths, process};
 
 /// The commit of the last release.
-pub const LAST: &str = "a68551c2";
+pub const LAST: &str = "7cabbc064";
 /// Names a binary of the commit that the chosen scenario needs, which is then not built.
 const BINARY_VARIABLE: &str = "TROIKA_PREVIOUS_BINARY";
 

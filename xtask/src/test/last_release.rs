@@ -17,24 +17,7 @@ use conformance::{paths, process, releases};
 use crate::{cargo, target};
 
 /// The scenarios that must fail, each with the reason why the result that it expects was wrong.
-const CORRECTED: &[(&str, &str)] = &[
-    (
-        "differential amqp handshake",
-        "it expects the version 0.5.0 in `connection.start`; today's scenario of that name has the same steps",
-    ),
-    (
-        "guide docs/reference/broker-conf.md",
-        "it expects that `troika import` ends without a verdict; the other lines and the exit code are the same",
-    ),
-    (
-        "rocketmq.Mqadmin rocketmq-5.5",
-        "it expects the words \"Troika has no lite topics\"; the tools for them are still refused, with the same code",
-    ),
-    (
-        "cluster upgrade of a held machine version",
-        "it expects that the newest machine version is 5; today's scenario of that name takes the same steps",
-    ),
-];
+const CORRECTED: &[(&str, &str)] = &[];
 
 /// Only the scenarios with this text in their names run.
 const FILTER_VARIABLE: &str = "TROIKA_RELEASE_FILTER";

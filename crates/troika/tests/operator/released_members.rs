@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::control::{done, fields, troika};
 use crate::mqtt_objects::device::merges_subscription_ids;
-use crate::released_protocols::{check_accounts, check_protocols};
+use crate::released_protocols::{check_accounts, check_delays, check_protocols};
 use crate::server::{OperatorServer, free_address};
 use crate::upgrade::{copy, fixture};
 use crate::waiting::Polling;
@@ -192,7 +192,7 @@ fn check_members(folder: &str, members: &[&str], check_more: fn(&Path)) {
     });
     assert_eq!(
         merges_subscription_ids(dirs[0].path()),
-        !folder.starts_with("a68551c2")
+        folder.starts_with("e13c1b2e") || folder.starts_with("b3e03e10")
     );
     // In any role, a member shows the disks of all and the owners.
     for dir in &dirs {
@@ -247,6 +247,24 @@ fn a_cluster_of_a68551c2_goes_on() {
 #[test]
 fn a_pair_of_a68551c2_goes_on() {
     check_members("a68551c2/pair", &MEMBERS[..2], check_accounts);
+}
+
+#[test]
+fn a_node_of_7cabbc064_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = start(dir.path(), "7cabbc064/node", "");
+    check_everything(dir.path());
+    check_delays(dir.path());
+}
+
+#[test]
+fn a_cluster_of_7cabbc064_goes_on() {
+    check_members("7cabbc064/cluster", &MEMBERS, check_delays);
+}
+
+#[test]
+fn a_pair_of_7cabbc064_goes_on() {
+    check_members("7cabbc064/pair", &MEMBERS[..2], check_delays);
 }
 
 #[test]

@@ -118,3 +118,19 @@ pub fn check_accounts(dir: &Path) {
         );
     }
 }
+
+/// All that, and what `write_delays.py` adds from 7cabbc064 on. The delays may have ended.
+pub fn check_delays(dir: &Path) {
+    check_accounts(dir);
+    for p in ["early", "late"] {
+        until(dir, &format!("queue show {p}.retried"), |it| {
+            let counts = fields(&it["queue"], "delayed ready");
+            counts == [1, 0] || counts == [0, 1]
+        });
+        holds(dir, &format!("{p}.auto-delete"), &["waits"]);
+        let waiting = ask(dir, &format!("scheduled list --to {p}-levels"));
+        if !rows(&waiting).map(|it| &it["payload"]).eq(["two hours"]) {
+            holds(dir, &format!("{p}-levels"), &["two hours"]);
+        }
+    }
+}

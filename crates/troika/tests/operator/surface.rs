@@ -24,7 +24,7 @@ use crate::server::{OperatorProcess, free_address};
 use crate::waiting::Polling;
 
 /// Oldest first. Each list has the steps of the one before, in the same order, so one run checks them all.
-const RELEASES: [&str; 4] = ["b27e9dff", "e13c1b2e", "b3e03e10", "a68551c2"];
+const RELEASES: [&str; 5] = ["b27e9dff", "e13c1b2e", "b3e03e10", "a68551c2", "7cabbc064"];
 
 /// Has every key of `[[users]]` and `[[vhosts]]`, which the list of settings leaves out.
 const CONFIG: &str = r#"

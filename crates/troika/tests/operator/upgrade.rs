@@ -136,7 +136,14 @@ fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
     let nobody = "listeners.bind = \"0.0.0.0\"\n\
         access.loopback_users = [\"ann\", \"early-bob\", \"late-bob\"]";
     let vhosts = "amqp.vhost_max = 1\n[[vhosts]]\nname = \"one more\"";
-    for release in ["f290469", "b27e9dff", "e13c1b2e", "b3e03e10", "a68551c2"] {
+    for release in [
+        "f290469",
+        "b27e9dff",
+        "e13c1b2e",
+        "b3e03e10",
+        "a68551c2",
+        "7cabbc064",
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let (dir, data) = (dir.path(), dir.path().join("data"));
         copy(&fixture(release).join("data"), &data);

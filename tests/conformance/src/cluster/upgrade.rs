@@ -17,8 +17,9 @@ use crate::{process, program, releases};
 const RELEASE_COMMIT: &str = "e13c1b2e";
 /// The release with machine version 4.
 const FOURTH_COMMIT: &str = "b3e03e10";
-/// The machine versions of the last release and of this program.
-const LAST_VERSION: u32 = 5;
+/// The release with machine version 5.
+const FIFTH_COMMIT: &str = "a68551c2";
+/// The machine version of this program.
 const VERSION: u32 = 6;
 
 const HOLD: &str = "machine_version_max = 1\n";
@@ -46,7 +47,7 @@ pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
         is_long: true,
         ..ClusterCase::new("upgrade of three nodes of a68551c2", |trial| {
-            three_and_back(trial, releases::LAST, LAST_VERSION)
+            three_and_back(trial, FIFTH_COMMIT, 5)
         })
     },
     ClusterCase {
@@ -62,6 +63,16 @@ pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
         is_long: true,
         ..ClusterCase::new("upgrade of a pair of a68551c2", |trial| {
+            pair(trial, FIFTH_COMMIT)
+        })
+    },
+    ClusterCase {
+        is_long: true,
+        ..ClusterCase::new("upgrade of three nodes of 7cabbc064", three_of_last)
+    },
+    ClusterCase {
+        is_long: true,
+        ..ClusterCase::new("upgrade of a pair of 7cabbc064", |trial| {
             pair(trial, releases::LAST)
         })
     },
@@ -120,6 +131,20 @@ fn three_and_back(trial: &mut ClusterTrial, commit: &str, version: u32) -> Resul
     wait_for_equal_digests(trial)
 }
 
+/// The last release has this program's machine version. Each program leads after the other.
+fn three_of_last(trial: &mut ClusterTrial) -> Result<String, String> {
+    let new = install_release(&mut trial.cluster, releases::LAST)?;
+    trial.found_with_load()?;
+    restart(trial, 2, Some(&new), "")?;
+    for leader in [2, 0] {
+        lead(trial, leader)?;
+    }
+    for node in [1, 0] {
+        restart(trial, node, Some(&new), "")?;
+    }
+    wait_for_equal_digests(trial)
+}
+
 /// Gives all nodes a release, and returns this program.
 fn install_release(cluster: &mut TestCluster, commit: &str) -> Result<PathBuf, String> {
     let (old, new) = (releases::server(commit)?, cluster.nodes[0].binary.clone());
@@ -135,7 +160,7 @@ fn two_sites(trial: &mut ClusterTrial) -> Result<String, String> {
     second_site::add_learners(cluster)?;
     cluster.members.extend(SECOND);
     cluster.configure_all("")?;
-    let new = install_release(cluster, releases::LAST)?;
+    let new = install_release(cluster, FIFTH_COMMIT)?;
     trial.found_with_load()?;
     trial.cluster.make_leader(0)?;
     for node in [3, 2, 4, 1, 0] {

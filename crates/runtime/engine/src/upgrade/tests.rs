@@ -187,6 +187,8 @@ fn only_directories_of_f290469_are_upgraded() {
         ("b3e03e10/first-run", false),
         ("a68551c2/data", false),
         ("a68551c2/first-run", false),
+        ("7cabbc064/data", false),
+        ("7cabbc064/first-run", false),
     ] {
         let disk = on_simulated_disk(&released(fixture));
         let found = store::inspect(held(&disk)).unwrap();
