@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use broker::topology::Topology;
 use gateway::bridges::{LinkStatus, PeerTest};
-use gateway::dial::Endpoint;
 use gateway::frontend::Context;
 
 use crate::end::{EndResult, LinkFault, Source, Target};
@@ -36,11 +35,9 @@ impl PeerTestPlan {
 
     fn login(&self) -> Result<Box<dyn Target>, String> {
         let PeerTest { uri, place, .. } = &self.0;
+        let user = self.0.restricted_user.as_deref();
         let peer = RemotePeer {
-            endpoint: Endpoint {
-                needs_allow_list: self.0.needs_allow_list,
-                ..endpoint(uri)?
-            },
+            endpoint: endpoint(uri)?.chosen_by(user, uri),
             user: uri.user().map(str::to_owned),
             password: uri.password().cloned(),
         };
@@ -49,7 +46,7 @@ impl PeerTestPlan {
             "rocketmq" => Box::new(RocketmqTarget::new(vec![peer], place)),
             "amqp10" => {
                 let mut remote = Amqp10Remote::of(uri, CONNECTION_NAME)?;
-                remote.endpoint.needs_allow_list = self.0.needs_allow_list;
+                remote.endpoint = remote.endpoint.chosen_by(user, uri);
                 Box::new(Amqp10Target::for_login(remote))
             }
             _ => {

@@ -94,9 +94,12 @@ pub fn endpoint(uri: &BridgeUri) -> Result<Endpoint, String> {
     Ok(endpoint)
 }
 
-/// Whether the creator of a definition is a user who is no administrator now, or who was deleted.
-pub(crate) fn needs_allow_list(creator: Option<&str>, topology: &Topology) -> bool {
-    creator.is_some_and(|name| {
+/// The creator of a definition, if it is no administrator now, or was deleted.
+pub(crate) fn restricted_creator<'c>(
+    creator: Option<&'c str>,
+    topology: &Topology,
+) -> Option<&'c str> {
+    creator.filter(|name| {
         let user = topology.user(name);
         user.is_none_or(|user| !user.tags.iter().any(|tag| &**tag == "administrator"))
     })
@@ -133,11 +136,9 @@ impl EndPlace<'_> {
     }
 
     pub(crate) fn peer(&self, cx: &Context<'_>) -> Result<AmqpPeer, String> {
+        let creator = restricted_creator(self.creator, cx.topology);
         Ok(AmqpPeer {
-            endpoint: Endpoint {
-                needs_allow_list: needs_allow_list(self.creator, cx.topology),
-                ..endpoint(self.uri)?
-            },
+            endpoint: endpoint(self.uri)?.chosen_by(creator, self.uri),
             login: AmqpLogin::of(self.uri, self.vhost, self.connection_name)?,
         })
     }

@@ -245,8 +245,61 @@ fn a_policymaker_needs_permissions_and_an_allow_list() {
     fs::write(dir.join("troika.toml"), allow).unwrap();
     let (_server, api) = start(dir);
     assert!(refusal(api, "own.a", &format!("amqp://{unlisted}")).contains("does not list"));
-    let remote = shovel("own.a", &format!("amqp://{listed}"), "own.b");
+    let remote = shovel("own.a", &format!("amqp://ann:{PASSWORD}@{listed}"), "own.b");
     assert_eq!(put(api, &ann, "shovel/%2F/s", &remote).status, 204);
+}
+
+#[test]
+fn a_policymakers_bridge_logs_in_at_this_machine_only_as_its_creator() {
+    const REFUSAL: &str = "only an administrator may choose another login";
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("troika.toml"), "bridges.allow = ['127.0.0.0/8']\n").unwrap();
+    let (_server, api) = start(dir);
+    let (amqp, openwire) = (listener(dir, "amqp"), listener(dir, "openwire"));
+    let ann = add_user(api, "ann", "policymaker", ".*");
+    let as_guest = shovel("a", &format!("amqp://guest:guest@{amqp}"), "b");
+    let mut anonymous = shovel("a", &format!("tcp://nobody:x@{openwire}"), "b");
+    anonymous["dest-protocol"] = "openwire".into();
+    for (path, value) in [
+        ("shovel/%2F/s", &as_guest),
+        ("shovel/%2F/s", &anonymous),
+        (
+            "federation-upstream/%2F/u",
+            &json!({"uri": format!("amqp://{amqp}")}),
+        ),
+    ] {
+        let reply = put(api, &ann, path, value);
+        assert!(
+            reply.status == 400 && reply.body.contains(REFUSAL),
+            "{}",
+            reply.body
+        );
+    }
+    let own = shovel("a", &format!("amqp://ann:{PASSWORD}@{amqp}"), "b");
+    assert_eq!(put(api, &ann, "shovel/%2F/s", &own).status, 201);
+    once(dir, "s", "state", "running");
+
+    // A stored definition is checked at each attempt, and a running link when its creator loses the tag.
+    set_tags(api, "ann", "administrator");
+    assert_eq!(put(api, &ann, "shovel/%2F/t", &as_guest).status, 201);
+    once(dir, "t", "state", "running");
+    set_tags(api, "ann", "policymaker");
+    let polling = Polling::start();
+    while !shown(dir, "bridge show t")["reason"]
+        .to_string()
+        .contains(REFUSAL)
+    {
+        assert!(polling.pause(), "the link goes on as guest");
+    }
+}
+
+fn set_tags(api: SocketAddr, name: &str, tags: &str) {
+    let user = json!({"password": PASSWORD, "tags": tags}).to_string();
+    assert_eq!(
+        call(api, GUEST, "PUT", &format!("/users/{name}"), &user).status,
+        204
+    );
 }
 
 #[test]

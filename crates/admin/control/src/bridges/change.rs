@@ -101,12 +101,12 @@ pub(crate) fn change(
     Ok(Vec::new())
 }
 
-/// Makes all checks of setting a definition, and sets nothing. Also returns whether its peers need an allow-list.
+/// Makes all checks of setting a definition, and sets nothing. Also returns its user, unless that is an administrator.
 pub(super) fn permitted_definition(
     handle: &ControlHandle,
     (vhost, kind, name): (&str, BridgeKind, &str),
     value: Value,
-) -> Result<(PlannedDefinition, bool), ControlError> {
+) -> Result<(PlannedDefinition, Option<String>), ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let bridge = NamedBridge {
         handle,
@@ -120,7 +120,7 @@ pub(super) fn permitted_definition(
         },
     };
     bridge.check_migration_rights()?;
-    Ok((bridge.permit(&value)?, bridge.restricted_user().is_some()))
+    Ok((bridge.permit(&value)?, bridge.restricted_user()))
 }
 
 /// The bridge that a change names.
@@ -250,9 +250,10 @@ impl<'a> NamedBridge<'a> {
                 check_set_rights(value, &user, self.scope).map_err(ControlError::Invalid)?;
             }
         }
-        let needs_allow_list = self.restricted_user().is_some();
+        let user = self.restricted_user();
         let endpoints = planned.needs.remote.iter();
-        let endpoints = endpoints.map(|uri| peers::endpoint(uri, needs_allow_list));
+        let endpoints =
+            endpoints.map(|uri| bridge::endpoint(uri).map(|it| it.chosen_by(user.as_deref(), uri)));
         let endpoints = endpoints
             .collect::<Result<_, _>>()
             .map_err(ControlError::Invalid)?;

@@ -29,7 +29,7 @@ pub fn test_peers(
     (vhost, kind, name): (&str, BridgeKind, &str),
     value: Value,
 ) -> Result<Vec<PeerTestRow>, ControlError> {
-    let (planned, needs_allow_list) = permitted_definition(handle, (vhost, kind, name), value)?;
+    let (planned, user) = permitted_definition(handle, (vhost, kind, name), value)?;
     if let Some(uri) = secrets::lacking_password(&planned.parameter) {
         let text = format!("the password of {uri} is missing");
         return Err(ControlError::Invalid(text));
@@ -37,7 +37,7 @@ pub fn test_peers(
     let tests = match kind {
         BridgeKind::Shovel => {
             let whole = secrets::stored(&planned.parameter);
-            bridge::shovel::peer_tests(&whole, needs_allow_list).map_err(ControlError::Invalid)?
+            bridge::shovel::peer_tests(&whole, user.as_deref()).map_err(ControlError::Invalid)?
         }
         BridgeKind::FederationUpstream
         | BridgeKind::FederationUpstreamSet
@@ -47,7 +47,7 @@ pub fn test_peers(
                 protocol: "amqp091",
                 place: uri.path().unwrap_or(vhost).to_owned(),
                 uri,
-                needs_allow_list,
+                restricted_user: user.clone(),
             };
             planned.needs.remote.into_iter().map(test).collect()
         }

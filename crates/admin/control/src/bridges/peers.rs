@@ -1,16 +1,8 @@
 //! The peers of a bridge, which `[bridges]` must allow.
 
-use gateway::bridges::BridgeUri;
 use gateway::dial::Endpoint;
 use gateway::frontend::Dials;
 use server::mailbox::{LoopQuery, LoopView};
-
-pub(super) fn endpoint(uri: &BridgeUri, needs_allow_list: bool) -> Result<Endpoint, String> {
-    Ok(Endpoint {
-        needs_allow_list,
-        ..bridge::endpoint(uri)?
-    })
-}
 
 /// Fails if the settings in effect forbid one of them. The size of a definition limits their number.
 pub(super) struct CheckPeers(pub Vec<Endpoint>);

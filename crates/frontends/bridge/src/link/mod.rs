@@ -22,6 +22,7 @@ use gateway::guard::LinkRights;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Side, Source, Target};
 use crate::end_context::{EndContext, LinkCore};
 use crate::plan::{LinkOptions, LinkPlan};
+use crate::uris::restricted_creator;
 use crate::window::Window;
 use attempts::Attempts;
 pub(crate) use attempts::LinkScope;
@@ -60,6 +61,8 @@ pub(crate) struct Link {
     is_woken: bool,
     /// The version of users and permissions for which the plan's rights hold.
     permitted_at: Option<u64>,
+    /// At that version, no restricted user had defined it, so its ends may use any peer and login.
+    is_unrestricted: bool,
     state: LinkState,
     since: Millis,
     /// The reason in the last line of the log.
@@ -96,6 +99,7 @@ impl Link {
             has_left: false,
             is_woken: false,
             permitted_at: None,
+            is_unrestricted: false,
             state: LinkState::Starting,
             since: Millis(0),
             logged: None,
@@ -265,11 +269,17 @@ impl Link {
     fn check_rights(&mut self, topology: &Topology) -> EndResult {
         let version = Some(topology.access_version());
         if self.permitted_at != version {
+            let creator = self.core.plan.creator().map(|it| &**it);
+            let is_restricted = restricted_creator(creator, topology).is_some();
+            let was_unrestricted = std::mem::replace(&mut self.is_unrestricted, !is_restricted);
             self.core
                 .plan
                 .check_rights(topology)
                 .map_err(LinkFault::new)?;
             self.permitted_at = version;
+            if is_restricted && was_unrestricted && self.has_end() {
+                return Err(LinkFault::new("its creator is no longer an administrator"));
+            }
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::keys::Keys;
 use super::plan::ShovelPlan;
 use crate::end::{EndResult, LinkFault};
 use crate::ends::{Amqp10Remote, Amqp10Source, Amqp10Target, ShovelAnnotations};
-use crate::uris::needs_allow_list;
+use crate::uris::restricted_creator;
 
 /// RabbitMQ 4.2 takes these keys without effect. Only empty ones are accepted.
 pub(super) fn refuse_replacements(
@@ -99,8 +99,8 @@ impl ShovelPlan {
 
     fn amqp10_peer(&self, uri: &BridgeUri, cx: &Context<'_>) -> EndResult<Amqp10Remote> {
         let mut peer = Amqp10Remote::of(uri, &self.connection_name).map_err(LinkFault::new)?;
-        peer.endpoint.needs_allow_list =
-            needs_allow_list(self.parameter.creator.as_deref(), cx.topology);
+        let creator = restricted_creator(self.parameter.creator.as_deref(), cx.topology);
+        peer.endpoint = peer.endpoint.chosen_by(creator, uri);
         Ok(peer)
     }
 }

@@ -6,7 +6,6 @@ use broker::bookmark::BookmarkOwner;
 use broker::id::NamespaceId;
 use declarations::rocketmq::topic::declare_topic;
 use gateway::bridges::BridgeUri;
-use gateway::dial::Endpoint;
 use gateway::frontend::{Context, Protocol};
 use openwire::Destination;
 
@@ -20,7 +19,7 @@ use crate::ends::{
 };
 use crate::local::{LocalSource, LocalTarget, MigrationTarget};
 use crate::remote::AmqpStreamSource;
-use crate::uris::{EndPlace, endpoint, needs_allow_list};
+use crate::uris::{EndPlace, endpoint, restricted_creator};
 
 impl ShovelPlan {
     pub(super) fn new_source(
@@ -164,11 +163,11 @@ impl ShovelPlan {
     }
 
     fn peer(&self, uri: &BridgeUri, cx: &Context<'_>) -> EndResult<RemotePeer> {
+        let creator = restricted_creator(self.parameter.creator.as_deref(), cx.topology);
         Ok(RemotePeer {
-            endpoint: Endpoint {
-                needs_allow_list: needs_allow_list(self.parameter.creator.as_deref(), cx.topology),
-                ..endpoint(uri).map_err(LinkFault::new)?
-            },
+            endpoint: endpoint(uri)
+                .map_err(LinkFault::new)?
+                .chosen_by(creator, uri),
             user: uri.user().map(str::to_owned),
             password: uri.password().cloned(),
         })

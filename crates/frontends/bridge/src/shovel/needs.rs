@@ -13,7 +13,7 @@ pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
 }
 
 /// One test for each URI with a host.
-pub fn peer_tests(value: &Value, needs_allow_list: bool) -> Result<Vec<PeerTest>, String> {
+pub fn peer_tests(value: &Value, restricted_user: Option<&str>) -> Result<Vec<PeerTest>, String> {
     let ShovelDefinition { source, target, .. } = ShovelDefinition::parse(value)?;
     let mut tests = Vec::new();
     for (is_source, end) in [(true, source), (false, target)] {
@@ -23,7 +23,7 @@ pub fn peer_tests(value: &Value, needs_allow_list: bool) -> Result<Vec<PeerTest>
             protocol: end.protocol.name(),
             uri: uri.clone(),
             place: end.topic.as_deref().unwrap_or(vhost_of(uri)).to_owned(),
-            needs_allow_list,
+            restricted_user: restricted_user.map(str::to_owned),
         }));
     }
     Ok(tests)

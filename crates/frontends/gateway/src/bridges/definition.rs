@@ -40,8 +40,8 @@ pub struct PeerTest {
     pub uri: BridgeUri,
     /// The virtual host with AMQP 0-9-1, the topic with RocketMQ.
     pub place: String,
-    /// As in [`Endpoint`](crate::dial::Endpoint).
-    pub needs_allow_list: bool,
+    /// The user who asks for the test, unless it is an administrator.
+    pub restricted_user: Option<String>,
 }
 
 /// A permission that a local end needs.

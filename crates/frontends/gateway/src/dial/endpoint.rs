@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::EndpointTls;
+use crate::bridges::BridgeUri;
 use crate::frontend::Protocol;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -16,10 +17,38 @@ pub struct Endpoint {
     pub tls: Option<EndpointTls>,
     /// No administrator has chosen the endpoint, so it is dialled only if an allow-list contains it.
     pub needs_allow_list: bool,
+    /// `None` if an administrator or the configuration has chosen the login.
+    pub chosen_login: Option<ChosenLogin>,
     /// The broker itself needs this peer, and its configuration names it. The rules for bridges and the limits of
     /// connections do not apply, and operators neither see nor close the connection. At a stop, the front end has a
     /// second to close it.
     pub is_internal: bool,
+}
+
+/// How the bridge of a user who is no administrator logs in. It must gain nothing from the server's address.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum ChosenLogin {
+    /// With the name of that user, and a password.
+    Creator,
+    /// With another name, and a password that is no default.
+    Password,
+    /// Without a password, with a default one, or with a certificate of the server.
+    Unproven,
+}
+
+impl ChosenLogin {
+    fn of(uri: &BridgeUri, creator: &str) -> ChosenLogin {
+        let is_external = |(name, value): (&str, &str)| {
+            name == "auth_mechanism" && value.to_ascii_lowercase().contains("external")
+        };
+        match uri.user().zip(uri.password()) {
+            Some(_) if uri.options().any(is_external) => ChosenLogin::Unproven,
+            Some((user, _)) if user == creator => ChosenLogin::Creator,
+            // Each default password is the name of its user.
+            Some((user, password)) if password.expose() != user => ChosenLogin::Password,
+            Some(_) | None => ChosenLogin::Unproven,
+        }
+    }
 }
 
 impl Endpoint {
@@ -32,7 +61,17 @@ impl Endpoint {
             port,
             tls: None,
             needs_allow_list: false,
+            chosen_login: None,
             is_internal: false,
+        }
+    }
+
+    /// The endpoint of a URI in the definition of this user. `None` stands for an administrator.
+    pub fn chosen_by(self, user: Option<&str>, uri: &BridgeUri) -> Endpoint {
+        Endpoint {
+            needs_allow_list: user.is_some(),
+            chosen_login: user.map(|user| ChosenLogin::of(uri, user)),
+            ..self
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::frontend::Protocol;
 
 pub use backoff::Backoff;
 pub use discovery::{DiscoveryRole, MulticastGroup};
-pub use endpoint::Endpoint;
+pub use endpoint::{ChosenLogin, Endpoint};
 pub use tls_options::{EndpointTls, HandshakeOptions, TlsVersionChoice};
 
 /// The kinds of sessions that follow those of [`Protocol::session`].

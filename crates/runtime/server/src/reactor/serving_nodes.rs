@@ -142,6 +142,7 @@ impl Reactor {
         let registers_alone = self.cluster.is_none() || replication.is_some();
         nodes.is_suspended = self.closures.is_suspended && registers_alone;
         nodes.bound.clone_from(&self.own_addresses.broker_bound);
+        self.event_loop.connections.set_node_addresses(&nodes);
         self.event_loop
             .for_each_frontend(|frontend, cx| frontend.nodes_changed(&nodes, cx));
     }

@@ -390,6 +390,7 @@ impl<T> TopicBrokers<T> {
         let endpoint = Endpoint {
             tls: own.tls.clone(),
             needs_allow_list: own.needs_allow_list,
+            chosen_login: own.chosen_login,
             ..Endpoint::new(own.protocol, host, port)
         };
         if let Some(known) = self.brokers.iter().position(|it| it.name == name) {

@@ -5,6 +5,7 @@ use config::BridgesConfig;
 use config::trust::TrustedNetwork;
 use gateway::dial::{Dialler, Endpoint};
 use gateway::frontend::{CloseMode, Connections};
+use gateway::serving::ServingNodes;
 
 use super::{ConnectionTable, session_number, slot_of};
 use crate::net::connection::{Connection, ConnectionStage, DialOrigin};
@@ -100,6 +101,22 @@ impl ConnectionTable {
         }
         self.dial_rules.config = config.clone();
         self.dial_rules.trust.networks = trusted.to_vec();
+        self.close_forbidden_dials();
+    }
+
+    /// Closes the dialled connections whose login is forbidden at a node of the cluster.
+    pub(crate) fn set_node_addresses(&mut self, nodes: &ServingNodes) {
+        let addresses = nodes.nodes.iter().map(|node| &node.addresses);
+        let ips = addresses.flat_map(|it| [it.ip, it.advertised_ip]).flatten();
+        let mut ips = Vec::from_iter(ips.map(|ip| ip.to_canonical()));
+        ips.sort_unstable();
+        if self.dial_rules.nodes != ips {
+            self.dial_rules.nodes = ips;
+            self.close_forbidden_dials();
+        }
+    }
+
+    fn close_forbidden_dials(&mut self) {
         for slot in self.slots() {
             if let Some(connection) = &mut self.slots[slot.0 as usize].connection
                 && let Some(origin) = &mut connection.dialled

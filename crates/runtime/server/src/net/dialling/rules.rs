@@ -1,21 +1,31 @@
 //! Decides where a bridge may connect to. Whoever defines a bridge makes the server send bytes into its
 //! own network, so the rules apply to the resolved address. They do not apply to
 //! [internal](Endpoint::is_internal) endpoints, which only the configuration can name.
+//!
+//! A peer can grant rights to the server's address, which the creator of a bridge must not get. So these rules also
+//! limit the [login](ChosenLogin) of a user who is no administrator.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use config::networks::Network;
 use config::trust::{Trust, TrustedNetwork, with_remedy};
 use config::{BridgesConfig, BridgesTlsConfig, ServerConfig, is_host_name};
-use gateway::dial::{DialFailure, DialFailureKind, Endpoint, EndpointTls};
+use gateway::dial::{ChosenLogin, DialFailure, DialFailureKind, Endpoint, EndpointTls};
+use gateway::frontend::Protocol;
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
 const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
+const NOT_AS_CREATOR: &str = "at this machine or a node of its cluster, only an administrator may choose another login than \
+    its own name and password over AMQP 0-9-1; a URI without a host needs no login";
+const NO_PASSWORD: &str = "unless bridges.allow lists it, only an administrator may choose another login than a password over \
+    AMQP 0-9-1, or a default password";
 
 pub(crate) struct DialRules {
     pub config: BridgesConfig,
     /// Its networks take the place of a missing `bridges.allow`, but do not restrict administrators.
     pub trust: Trust,
+    /// The addresses of the cluster's nodes.
+    pub nodes: Vec<IpAddr>,
     /// Where this node listens for HTTP and for other nodes.
     own_ports: Vec<SocketAddr>,
     is_of_this_machine: fn(IpAddr) -> bool,
@@ -26,6 +36,7 @@ impl Default for DialRules {
         DialRules {
             config: BridgesConfig::default(),
             trust: Trust::default(),
+            nodes: Vec::new(),
             own_ports: Vec::new(),
             is_of_this_machine,
         }
@@ -107,15 +118,32 @@ impl DialRules {
             "that is this server's port for HTTP or for its cluster"
         } else if is_link_local(ip) {
             if containing.any(is_link_local_network) {
-                return Ok(());
+                return self.check_login(endpoint, ip);
             }
             "its address is link-local, and bridges.allow lists no link-local network with it"
         } else if self.needs_trust(endpoint) && !self.trust.contains(ip) {
             &with_remedy(NOT_CHOSEN, self.trust.remedy_for(ip).as_deref())
         } else if containing.next().is_some() || is_named() {
-            return Ok(());
+            return self.check_login(endpoint, ip);
         } else {
             NOT_LISTED
+        };
+        Err(DialFailureKind::NotAllowed.at(endpoint, why))
+    }
+
+    /// Only AMQP 0-9-1 always needs the right password. The other protocols can let an unknown user in by its address.
+    fn check_login(&self, endpoint: &Endpoint, ip: IpAddr) -> Result<(), DialFailure> {
+        let login = match endpoint.chosen_login {
+            None => return Ok(()),
+            Some(login) if endpoint.protocol == Protocol::Amqp => login,
+            Some(_) => ChosenLogin::Unproven,
+        };
+        let is_own = || self.nodes.contains(&ip) || (self.is_of_this_machine)(ip);
+        let why = match login {
+            ChosenLogin::Password | ChosenLogin::Unproven if is_own() => NOT_AS_CREATOR,
+            // A load balancer in a trusted network can lead back to this server.
+            ChosenLogin::Unproven if self.needs_trust(endpoint) => NO_PASSWORD,
+            ChosenLogin::Creator | ChosenLogin::Password | ChosenLogin::Unproven => return Ok(()),
         };
         Err(DialFailureKind::NotAllowed.at(endpoint, why))
     }
@@ -224,7 +252,7 @@ fn is_link_local_network(network: Network) -> bool {
 mod tests {
     use std::path::Path;
 
-    use gateway::frontend::Protocol;
+    use gateway::bridges::BridgeUri;
 
     use super::*;
 
@@ -359,6 +387,56 @@ mod tests {
                     ..Endpoint::new(Protocol::Amqp, host, address.port())
                 };
                 check(rules(settings).check(&endpoint, address), expected, host);
+            }
+        }
+    }
+
+    #[test]
+    fn a_user_gains_no_login_from_the_address_of_the_server() {
+        use Protocol::{Amqp, Amqp10, Openwire, Rocketmq};
+        let [mut listed, mut trusted] = [
+            "bridges.allow = ['0.0.0.0/0', '::/0']",
+            "access.trust = '10.0.0.0/8'",
+        ]
+        .map(rules);
+        listed.nodes = vec![[10, 0, 0, 2].into()];
+        trusted.nodes.clone_from(&listed.nodes);
+        // The refusals at this machine or another node, and at a peer that only trust allows.
+        let (creator, password) = (["", ""], [NOT_AS_CREATOR, ""]);
+        let unproven = [NOT_AS_CREATOR, NO_PASSWORD];
+        for (protocol, uri, [at_own, by_trust]) in [
+            (Amqp, "amqp://ann:pw@h", creator),
+            (Amqp, "amqp://bob:pw@h", password),
+            (Amqp, "amqp://guest:changed@h", password),
+            (Amqp, "amqp://guest:guest@h", unproven),
+            (Amqp, "amqp://admin:admin@h", unproven),
+            (Amqp, "amqp://h", unproven),
+            (Amqp, "amqp://ann@h", unproven),
+            (
+                Amqp,
+                "amqp://ann:pw@h?auth_mechanism=plain&auth_mechanism=EXTERNAL",
+                unproven,
+            ),
+            (Amqp10, "amqp://ann:pw@h?sasl=anon", unproven),
+            (Openwire, "tcp://ann:pw@h", unproven),
+            (Rocketmq, "rocketmq://ann:pw@h", unproven),
+        ] {
+            let parsed = BridgeUri::parse(uri).unwrap();
+            for (rules, address, expected) in [
+                (&listed, "127.0.0.1:5672", at_own),
+                (&listed, "[::1]:5673", at_own),
+                (&listed, "[::ffff:10.0.0.1]:5672", at_own),
+                (&listed, "10.0.0.2:5672", at_own),
+                (&listed, "10.0.0.3:5672", ""),
+                (&trusted, "10.0.0.2:5672", at_own),
+                (&trusted, "10.0.0.3:5672", by_trust),
+            ] {
+                let address: SocketAddr = address.parse().unwrap();
+                for (user, expected) in [(Some("ann"), expected), (None, "")] {
+                    let endpoint = Endpoint::new(protocol, "mq.example", address.port());
+                    let checked = rules.check(&endpoint.chosen_by(user, &parsed), address);
+                    check(checked, expected, &format!("{uri} at {address}"));
+                }
             }
         }
     }
