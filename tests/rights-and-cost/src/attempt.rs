@@ -68,7 +68,7 @@ impl Named {
 /// What a request may do by its nature, if its user has the rights for the objects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Nature {
-    /// Deliveries go on after the rights are revoked, and can be acknowledged.
+    /// Its deliveries can still be acknowledged after the rights are revoked.
     Subscribes,
     /// It asks for a temporary destination, or for a queue that the server names.
     MakesTemporary,

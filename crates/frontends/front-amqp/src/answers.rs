@@ -79,7 +79,7 @@ impl AmqpConnection {
             AmqpToken::Window(consumer) => return self.window_refused(consumer),
         };
         let Some(pending) = self.pending.answered(channel, token) else {
-            return;
+            return self.finish_revocation(token, scope);
         };
         let at = pending.method;
         if let Err(error) = self.complete(at, pending.continuation, result, scope) {

@@ -18,7 +18,6 @@ use declarations::rabbitmq::{names, stream};
 use declarations::resource::Resource;
 use gateway::access::Action;
 use gateway::frontend::Context;
-use gateway::guard::SessionCommand;
 
 use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
 use crate::consumer::AmqpConsumer;
@@ -345,28 +344,7 @@ impl AmqpConnection {
         Some(consumer)
     }
 
-    /// Cancels the consumers whose queue the user may no longer read. Their unsettled deliveries stay
-    /// on the channel.
-    pub fn cancel_unauthorized(&mut self, scope: &mut AmqpScope<'_, '_>) {
-        let rights = self.client.rights();
-        let is_refused = |consumer: &AmqpConsumer| !rights.may_read_queue(consumer.queue, scope.cx);
-        let refused = self.channels.consumers().filter(|(_, one)| is_refused(one));
-        let refused: Vec<_> = refused.map(|(id, _)| id).collect();
-        for id in refused {
-            // The answer is ignored: it names no channel that waits.
-            let token = self.pending.new_token(0);
-            self.command(
-                SessionCommand::Detach {
-                    token,
-                    consumer: id,
-                },
-                scope,
-            );
-            self.cancelled(id, scope);
-        }
-    }
-
-    /// The consumer's queue was deleted.
+    /// The server has ended the consumer, or its queue was deleted.
     pub fn cancelled(&mut self, id: ConsumerId, scope: &mut AmqpScope<'_, '_>) {
         let Some(consumer) = self.remove_consumer(id) else {
             return;

@@ -57,6 +57,7 @@ mod refused_change;
 mod rehearsal;
 mod renewal;
 mod report;
+mod revocation;
 mod settings;
 mod settling;
 mod slot;
@@ -80,7 +81,7 @@ use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::frontend::{Alarms, Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::served::{FrontendSeed, WorkerReach};
-use gateway::shell::{CloseReason, Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{CloseReason, Connection, Input, Service, Shell, Signal};
 use jms::SharedJms;
 
 use connection::{AmqpConnection, AmqpScope};
@@ -174,8 +175,6 @@ impl FrontendHooks for AmqpFrontend {
 }
 
 impl Service for AmqpFrontend {
-    /// As in RabbitMQ.
-    const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = tables::TABLES;
 
     fn shell(&self) -> &Shell<impl Connection> {

@@ -12,6 +12,7 @@ use declarations::rabbitmq::queue::QueueDeclaration;
 
 use crate::connection::MethodRef;
 use crate::declaring::SeriesFrame;
+use crate::revocation::Revocations;
 use crate::token::AmqpToken;
 use crate::transaction::HeldSettlement;
 
@@ -119,6 +120,8 @@ impl AmqpContinuation {
 #[derive(Default)]
 pub(crate) struct PendingMethods {
     methods: BTreeMap<u16, PendingMethod>,
+    /// No channel waits for these.
+    pub revocations: Revocations,
     last_number: u64,
 }
 
@@ -178,6 +181,7 @@ impl PendingMethods {
     /// Ignores all further answers.
     pub fn clear(&mut self) {
         self.methods.clear();
+        self.revocations.clear();
     }
 }
 

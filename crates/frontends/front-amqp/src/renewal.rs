@@ -62,7 +62,7 @@ impl AmqpConnection {
     fn confirm_secret(&mut self, scope: &mut AmqpScope<'_, '_>) -> Result<(), AmqpError> {
         self.check_vhost(scope)?;
         self.send(0, &Method::ConnectionUpdateSecretOk, scope);
-        self.cancel_unauthorized(scope);
+        self.review_rights(None, scope);
         Ok(())
     }
 }

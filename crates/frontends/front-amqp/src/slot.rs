@@ -97,7 +97,7 @@ impl AmqpSlot {
             (Signal::LoginFinished(user), Some(stomp)) => stomp.login_finished(user, conn, scope),
             (Signal::RightsDecided, None) => self.input.rights_decided(conn, scope),
             (Signal::RightsDecided, Some(stomp)) => stomp.rights_decided(conn, scope),
-            (Signal::RightsChanged, _) => unreachable!("consumers are kept"),
+            (Signal::RightsChanged, stomp) => conn.review_rights(stomp.as_deref(), scope),
             (Signal::Timer, None) => {
                 // While the server does not read the socket, heartbeats are missing.
                 if self.input.is_read_paused() || conn.is_paused() {

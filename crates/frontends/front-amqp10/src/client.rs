@@ -40,7 +40,9 @@ pub(crate) struct Amqp10ClientState {
     /// The deliveries that wait for the windows of their sessions.
     pub backlog_bytes: usize,
     /// The rights of its consumers are checked again when the batch ends.
-    pub has_renewed_token: bool,
+    pub needs_review: bool,
+    /// How often they were checked again.
+    pub reviews: u64,
     /// Set while a new token is checked: its request waits for this one.
     pub renewal: Option<Token>,
     pub jms: JmsClient,
@@ -69,7 +71,8 @@ impl Amqp10ClientState {
             counters: ClientCounters::default(),
             unfinished_bytes: 0,
             backlog_bytes: 0,
-            has_renewed_token: false,
+            needs_review: false,
+            reviews: 0,
             renewal: None,
             jms: JmsClient::new(namespace),
             failure: None,

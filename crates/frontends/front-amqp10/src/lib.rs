@@ -48,7 +48,7 @@ use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::frontend::{CloseMode, Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Service, Shell, Signal};
 use jms::SharedJms;
 
 use client::Amqp10ClientState;
@@ -104,8 +104,6 @@ impl Amqp10Frontend {
 impl FrontendHooks for Amqp10Frontend {}
 
 impl Service for Amqp10Frontend {
-    /// As in RabbitMQ and ActiveMQ.
-    const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = operated::TABLES;
 
     fn shell(&self) -> &Shell<impl Connection> {

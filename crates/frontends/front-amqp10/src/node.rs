@@ -8,7 +8,7 @@ use broker::event::Delivery;
 use broker::id::{QueueId, Token};
 use broker::record::Record;
 use formats::amqp10::delivery::Amqp10Delivery;
-use gateway::guard::Rehearsal;
+use gateway::guard::{Rehearsal, RightsReview};
 use gateway::report::LinkFilterReport;
 
 use crate::activemq::queue_set::LinkQueues;
@@ -79,6 +79,11 @@ pub(crate) trait SourceNode {
         _scope: &Amqp10Scope<'_, '_>,
     ) -> bool {
         false
+    }
+
+    /// Repeats the checks of the attach, except that of the link's queue. An error ends the link.
+    fn check_again(&self, _review: &RightsReview<'_, '_>) -> Result<(), Amqp10Error> {
+        Ok(())
     }
 
     /// For a link with several consumers. It has none of its own.

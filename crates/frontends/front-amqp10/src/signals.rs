@@ -30,7 +30,7 @@ impl Amqp10Connection {
                 self.rights_decided();
                 self.follow_undecided(scope);
             }
-            Signal::RightsChanged => unreachable!("consumers are kept"),
+            Signal::RightsChanged => self.review_rights(scope),
             Signal::Timer => self.on_timer(scope),
             Signal::BatchEnd => self.finish(scope),
             Signal::Unblocked => {

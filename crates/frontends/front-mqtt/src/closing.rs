@@ -239,21 +239,24 @@ impl MqttConnection {
 
     /// The client is disconnected if its subscriptions are affected, so that it learns of the change.
     pub fn review_rights(&mut self, scope: &mut MqttScope<'_, '_>) -> Result<(), MqttFault> {
-        if !self.rights.is_admitted(scope.cx) {
-            return Err(MqttFault::forbidden(
-                "the user has lost its access to the vhost",
-            ));
-        }
-        let may_read = |queue| self.rights.may_read_queue(queue, scope.cx);
-        let mut filters = self.filters.iter().chain(self.subscriptions_so_far());
-        match self.queue.is_none_or(may_read)
-            && filters.all(|it| it.is_permitted == it.check(&self.rights, scope))
-        {
-            true => Ok(()),
-            false => Err(MqttFault::forbidden(
-                "the user's right for a subscription has changed",
-            )),
-        }
+        let scope = &*scope;
+        self.rights.review(scope.cx, |review| {
+            if !self.rights.is_admitted(scope.cx) {
+                return Err(MqttFault::forbidden(
+                    "the user has lost its access to the vhost",
+                ));
+            }
+            let may_read = |queue| review.check_queue(queue).is_ok();
+            let mut filters = self.filters.iter().chain(self.subscriptions_so_far());
+            match self.queue.is_none_or(may_read)
+                && filters.all(|it| it.is_permitted == it.check(&self.rights, scope))
+            {
+                true => Ok(()),
+                false => Err(MqttFault::forbidden(
+                    "the user's right for a subscription has changed",
+                )),
+            }
+        })
     }
 }
 

@@ -65,7 +65,7 @@ use gateway::access::locked_out;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Service, Shell, Signal};
 use jms::SharedJms;
 use mqtt::MqttReason;
 
@@ -150,7 +150,6 @@ impl MqttFrontend {
 impl FrontendHooks for MqttFrontend {}
 
 impl Service for MqttFrontend {
-    const REVOCATION: Revocation = Revocation::EndsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = &[operated::WAITING_WILLS];
 
     fn charge_tables(&mut self, topology: &Topology) {

@@ -69,7 +69,7 @@ use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::serving::ServingNodes;
-use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Service, Shell, Signal};
 use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
 
 use crate::connection::OpenwireConnection;
@@ -186,8 +186,6 @@ impl FrontendHooks for OpenwireFrontend {
 }
 
 impl Service for OpenwireFrontend {
-    /// As in ActiveMQ.
-    const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = tables::TABLES;
 
     fn charge_tables(&mut self, topology: &Topology) {

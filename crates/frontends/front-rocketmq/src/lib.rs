@@ -60,7 +60,7 @@ use gateway::guard::SessionCommand;
 use gateway::operated::FrontendTable;
 use gateway::resume::Interruption;
 use gateway::serving::{PartitionEnds, ServingNodes, SlaveProgress};
-use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Service, Shell, Signal};
 
 use connection::{ConnectionParts, RocketmqConnection, RocketmqScope};
 use consume::take_over::RecentTakeOver;
@@ -242,8 +242,6 @@ impl FrontendHooks for RocketmqFrontend {
 }
 
 impl Service for RocketmqFrontend {
-    /// A pull or a pop is a request, so it is checked even while it waits: see `consume::changes`.
-    const REVOCATION: Revocation = Revocation::KeepsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = TABLES;
 
     fn charge_tables(&mut self, topology: &Topology) {
@@ -454,7 +452,7 @@ impl Service for RocketmqFrontend {
     }
 
     fn before_batch_end(&mut self, cx: &mut Context<'_>) {
-        self.check_waiting_pops(cx);
+        self.check_waiting_consumers(cx);
         self.continue_surveys(cx);
         self.keep_registered(cx);
         self.shared.notify_changed_groups(cx);

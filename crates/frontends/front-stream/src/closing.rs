@@ -174,9 +174,6 @@ impl StreamConnection {
         if !self.is_open() {
             return;
         }
-        if !self.rights.is_admitted(scope.cx) {
-            return self.close("the user has lost its access to the vhost", scope);
-        }
         let written = self
             .publishers
             .values()
@@ -185,10 +182,17 @@ impl StreamConnection {
             .subscriptions
             .values()
             .map(|it| (StreamUse::Read, it.stream, &it.stream_name));
-        let lost = written
-            .chain(read)
-            .filter(|(how, _, name)| self.rights.check_stream(*how, name, scope.cx).is_err());
-        for stream in BTreeSet::from_iter(lost.map(|(_, stream, _)| stream)) {
+        let lost = self.rights.review(scope.cx, |_| {
+            let lost = written
+                .chain(read)
+                .filter(|(how, _, name)| self.rights.check_stream(*how, name, scope.cx).is_err());
+            let is_admitted = self.rights.is_admitted(scope.cx);
+            is_admitted.then(|| BTreeSet::from_iter(lost.map(|(_, stream, _)| stream)))
+        });
+        let Some(lost) = lost else {
+            return self.close("the user has lost its access to the vhost", scope);
+        };
+        for stream in lost {
             self.leave_stream(stream, scope);
         }
     }

@@ -58,7 +58,7 @@ use broker::topology::TopologyFact;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, ProcessMemory};
 use gateway::operated::FrontendTable;
-use gateway::shell::{Connection, Input, Revocation, Service, Shell, Signal};
+use gateway::shell::{Connection, Input, Service, Shell, Signal};
 
 use connection::StreamConnection;
 use shared::{StreamScope, StreamShared};
@@ -107,7 +107,6 @@ impl FrontendHooks for StreamFrontend {
 }
 
 impl Service for StreamFrontend {
-    const REVOCATION: Revocation = Revocation::EndsConsumers;
     const TABLES: &'static [FrontendTable<Self>] = &[];
 
     fn shell(&self) -> &Shell<impl Connection> {

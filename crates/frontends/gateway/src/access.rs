@@ -74,6 +74,18 @@ pub fn locked_out(fact: &TopologyFact) -> Option<(&str, &'static str)> {
     Some((name, "deleted"))
 }
 
+/// The [id](User::id) of the user whose rights this fact can change, unless it is deleted.
+pub fn user_with_changed_rights(fact: &TopologyFact) -> Option<&Arc<str>> {
+    match fact {
+        TopologyFact::UserSet(spec) => Some(&spec.name),
+        TopologyFact::PermissionSet(spec) => Some(&spec.user),
+        TopologyFact::TopicPermissionSet(spec) => Some(&spec.user),
+        TopologyFact::PermissionRemoved { user, .. }
+        | TopologyFact::TopicPermissionRemoved { user, .. } => Some(user),
+        _ => None,
+    }
+}
+
 /// The credentials are wrong, or the user may not log in from this address. The log says which; the
 /// peer learns only the remedy, or that it may try again.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

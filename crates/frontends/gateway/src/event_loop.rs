@@ -214,6 +214,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.complete()?;
         self.renew_budgets();
         self.set_alarms(alarms(&self.engine));
+        while let Some((session, end)) = self.decisions.take_overdue(self.now) {
+            self.end_wait(session, end);
+        }
         self.for_each_frontend(|frontend, cx| {
             if frontend.deadline(cx.clocks).is_some_and(|at| at <= cx.now) {
                 frontend.tick(cx);
@@ -228,9 +231,6 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.check_output();
         self.check_memory();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
-        while let Some((session, end)) = self.decisions.take_overdue(self.now) {
-            self.end_wait(session, end);
-        }
         Ok(())
     }
 
@@ -425,6 +425,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// A connection waits no longer for decisions. Its input follows in the next turn.
     fn end_wait(&mut self, session: SessionId, end: WaitEnd) {
+        if end == WaitEnd::Review {
+            self.with_frontend(session, |it, _| it.decisions_expired(session));
+            return;
+        }
         if let WaitEnd::Close(reason) = end {
             self.with_frontend(session, |it, cx| it.dismiss(session, reason, cx));
         }

@@ -187,6 +187,9 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// what it has put aside. Its unread input is offered afterwards.
     fn rights_decided(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
 
+    /// An outside backend may have changed its mind, so the connection needs a [review](crate::guard::RightsReview).
+    fn decisions_expired(&mut self, _session: SessionId) {}
+
     /// The [grants](crate::expiry) of the connection's user have expired. The connection must end.
     fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.disconnect(session, EXPIRED, cx);

@@ -46,6 +46,21 @@ impl JmsRights<'_> {
         }
     }
 
+    /// What a consumer of these destinations needs as long as it runs. Each advisory has a check of its own.
+    pub fn authorize_reading(
+        &self,
+        places: &[DestinationName],
+        cx: &Context<'_>,
+    ) -> Result<(), OpenwireError> {
+        places.iter().try_for_each(|place| {
+            if place.is_advisory() {
+                self.check_entries(Action::Read, place, "read from", cx)
+            } else {
+                self.authorize(Action::Read, place, "read from", cx)
+            }
+        })
+    }
+
     /// Like [`JmsRights::authorize`], with ActiveMQ's authorization alone.
     pub fn check_entries(
         &self,

@@ -12,7 +12,6 @@ use declarations::activemq::destination::{DestinationName, DestinationOptions, p
 use declarations::activemq::error::OpenwireError;
 use formats::openwire::view::SENDER;
 use formats::selector;
-use gateway::access::Action;
 use gateway::frontend::Context;
 use gateway::guard::Rights;
 use openwire::{ConsumerInfo, DestinationKind, ExceptionClass};
@@ -145,9 +144,7 @@ impl JmsState {
         rights: &Rights,
         cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
-        for place in places.iter().filter(|place| !place.is_advisory()) {
-            JmsRights(rights).authorize(Action::Read, place, "read from", cx)?;
-        }
+        JmsRights(rights).authorize_reading(places, cx)?;
         if let Some(place) = places
             .iter()
             .find(|it| it.is_wildcard() && !it.kind.is_topic())
@@ -155,14 +152,10 @@ impl JmsState {
         {
             return Err(undecided(&place.name));
         }
-        for place in places {
-            if place.is_advisory() {
-                JmsRights(rights).check_entries(Action::Read, place, "read from", cx)?;
-            } else if !place.is_wildcard() {
-                self.authorize_first_use(place, rights, cx)?;
-            }
-        }
-        Ok(())
+        let mut named = places
+            .iter()
+            .filter(|it| !it.is_advisory() && !it.is_wildcard());
+        named.try_for_each(|place| self.authorize_first_use(place, rights, cx))
     }
 
     /// The queue that must be created before a session consumes from a place.

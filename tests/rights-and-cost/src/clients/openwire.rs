@@ -467,40 +467,52 @@ impl RandomClient for OpenwireActor {
 
     fn digest(&mut self, bytes: &[u8]) {
         let mut out = Vec::new();
-        let read = self.client.receive(bytes, &mut out, |command, _, _| {
-            match command {
-                OpenwireCommand::WireFormatInfo(_) => self.is_greeted = true,
-                OpenwireCommand::Response(it) => self.answered = (it.correlation_id, true),
-                OpenwireCommand::IntegerResponse(it) => self.answered = (it.correlation_id, true),
-                OpenwireCommand::ExceptionResponse(it) => {
-                    self.answered = (it.correlation_id, false)
-                }
-                OpenwireCommand::DataArrayResponse(it) => {
-                    self.answered = (it.correlation_id, true);
-                    self.listed_branches = it.data.iter().flatten().filter_map(xid).collect();
-                }
-                OpenwireCommand::MessageDispatch(dispatch) => {
-                    let Some(message) = dispatch.message else {
-                        return Ok(());
-                    };
-                    for user in senders(&message) {
-                        let body = message.content.as_deref().unwrap_or_default();
-                        self.wire.vouch(body, user.as_bytes());
+        let read = self
+            .client
+            .receive(bytes, &mut out, |command, sender, out| {
+                match command {
+                    OpenwireCommand::WireFormatInfo(_) => self.is_greeted = true,
+                    // As the Java client does. Otherwise a timer would return the messages in a later step.
+                    OpenwireCommand::ConsumerControl(it) if it.close => {
+                        let removal = RemoveInfo {
+                            object_id: it.consumer_id.clone().map(OpenwireIdentity::Consumer),
+                            ..RemoveInfo::default()
+                        };
+                        sender.notify(OpenwireCommand::RemoveInfo(removal), out);
                     }
-                    let is_advisory = message.data_structure.is_some();
-                    self.unsettled.extend((!is_advisory).then(|| MessageAck {
-                        destination: dispatch.destination,
-                        consumer_id: dispatch.consumer_id,
-                        first_message_id: message.message_id.clone(),
-                        last_message_id: message.message_id,
-                        message_count: 1,
-                        ..MessageAck::default()
-                    }));
+                    OpenwireCommand::Response(it) => self.answered = (it.correlation_id, true),
+                    OpenwireCommand::IntegerResponse(it) => {
+                        self.answered = (it.correlation_id, true)
+                    }
+                    OpenwireCommand::ExceptionResponse(it) => {
+                        self.answered = (it.correlation_id, false)
+                    }
+                    OpenwireCommand::DataArrayResponse(it) => {
+                        self.answered = (it.correlation_id, true);
+                        self.listed_branches = it.data.iter().flatten().filter_map(xid).collect();
+                    }
+                    OpenwireCommand::MessageDispatch(dispatch) => {
+                        let Some(message) = dispatch.message else {
+                            return Ok(());
+                        };
+                        for user in senders(&message) {
+                            let body = message.content.as_deref().unwrap_or_default();
+                            self.wire.vouch(body, user.as_bytes());
+                        }
+                        let is_advisory = message.data_structure.is_some();
+                        self.unsettled.extend((!is_advisory).then(|| MessageAck {
+                            destination: dispatch.destination,
+                            consumer_id: dispatch.consumer_id,
+                            first_message_id: message.message_id.clone(),
+                            last_message_id: message.message_id,
+                            message_count: 1,
+                            ..MessageAck::default()
+                        }));
+                    }
+                    _ => {}
                 }
-                _ => {}
-            }
-            Ok::<_, String>(())
-        });
+                Ok::<_, String>(())
+            });
         read.expect("the server's frames are well-formed");
         self.wire.send(&out);
     }

@@ -166,7 +166,7 @@ impl StreamActor {
             .sends(text, vec![Named::Queue(stream)])
     }
 
-    /// It has no `Nature::Subscribes`: a revocation ends it.
+    /// It has no `Nature::Subscribes`: nothing is acknowledged.
     fn subscribe_randomly(&mut self, stream: &str, chance: &mut Chance) -> Attempt {
         let group = [("single-active-consumer", "true"), ("name", CLIENT_IDS[0])];
         let (kind, properties) = match chance.one_in(3) {

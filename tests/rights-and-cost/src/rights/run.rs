@@ -11,7 +11,7 @@ use super::model::ModelUser;
 use super::observation::{self, Observation};
 use super::outside::{self, RightsOrigin};
 use super::setup::{PlantedRight, SetupClients, configuration};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK, STREAMS};
 use crate::clients::amqp::{AmqpActor, REQUESTS};
 use crate::clients::management::publication;
@@ -191,7 +191,7 @@ impl RightsRun {
     fn fill_queues(&mut self) {
         for vhost in [MAIN_VHOST, OTHER_VHOST] {
             for queue in DESTINATIONS[..4].iter().chain(&STREAMS[..3]) {
-                self.fill(vhost, queue);
+                self.publish(vhost, "", queue);
             }
         }
     }
@@ -221,14 +221,19 @@ impl RightsRun {
         self.violations.clear();
     }
 
-    fn fill(&mut self, vhost: &'static str, queue: &str) {
+    fn publish(&mut self, vhost: &'static str, exchange: &str, key: &str) {
         let (body, segment) = (self.chance.body(), vhost.replace('/', "%2F"));
-        let path = format!("/exchanges/{segment}/amq.default/publish");
+        let shown = if exchange.is_empty() {
+            "amq.default"
+        } else {
+            exchange
+        };
+        let path = format!("/exchanges/{segment}/{shown}/publish");
         self.setup
             .api
-            .must("POST", &path, &publication(queue, &body, json!({})));
-        let attempt = Attempt::new("fill", queue, true).within(vhost);
-        self.conclude_for_operator(attempt.sends(body, vec![Named::keyed("", queue)]));
+            .must("POST", &path, &publication(key, &body, json!({})));
+        let attempt = Attempt::new("fill", key, true).within(vhost);
+        self.conclude_for_operator(attempt.sends(body, vec![Named::keyed(exchange, key)]));
     }
 
     pub fn step(&mut self) {
@@ -261,6 +266,23 @@ impl RightsRun {
         self.set_rights(1, self.users[1].without_bank_topics());
     }
 
+    /// The first user loses all permissions. Then the operator sends messages to all queues and topics.
+    pub fn revoke_and_send(&mut self) {
+        let ModelUser {
+            name, tag, entries, ..
+        } = *self.users[1];
+        let user = ModelUser {
+            tag,
+            entries,
+            ..ModelUser::without_rights(name)
+        };
+        self.set_rights(1, user);
+        self.fill_queues();
+        for key in DESTINATIONS {
+            self.publish(MAIN_VHOST, TOPICS, key);
+        }
+    }
+
     /// The first user gets all permissions but that to configure.
     pub fn forbid_configuring(&mut self) {
         self.set_rights(1, self.users[1].without_configuring());
@@ -291,6 +313,7 @@ impl RightsRun {
                     is_bridge: attempt.kind == clients::CONNECT_BRIDGE,
                     interface,
                     user,
+                    former: None,
                     subscribed_as: Vec::new(),
                 };
                 self.clients.push(ConnectedClient { client, party });
@@ -327,9 +350,15 @@ impl RightsRun {
             self.clients.iter_mut().map(|it| &mut it.party),
         );
         for party in parties.filter(|party| party.user.name == user.name) {
-            party.user = Rc::clone(user);
+            party.former = Some(std::mem::replace(&mut party.user, Rc::clone(user)));
+            if !party.subscribed_as.is_empty() {
+                party.subscribed_as.push(Rc::clone(user));
+            }
         }
         self.conclude_for_operator(Attempt::new("change rights", self.users[at].name, true));
+        for connected in &mut self.clients {
+            connected.party.former = None;
+        }
     }
 
     fn conclude_for_operator(&mut self, attempt: Attempt) {
@@ -338,6 +367,7 @@ impl RightsRun {
             is_bridge: false,
             interface: Interface::Management,
             user: Rc::clone(&self.users[0]),
+            former: None,
             subscribed_as: Vec::new(),
         };
         self.conclude(&operator, &attempt);

@@ -1,5 +1,6 @@
 //! Opens and closes subscriptions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use amqp::error::SHORT_STRING_MAX;
@@ -8,9 +9,11 @@ use broker::command_batch::{AckMode, TakeOver};
 use broker::filter::{Literal, Predicate};
 use broker::work::WorkAccount;
 use declarations::activemq::names::TOPICS;
+use declarations::forbidden::Forbidden;
 use declarations::rabbitmq::names;
 use formats::openwire::view::SENDER;
 use formats::selector::{self, CONVERTING};
+use gateway::guard::RightsReview;
 use jms::map_forms::StompForm;
 use jms::{ClientNotice, STOMP_SUBSCRIPTION, stomp_subscription_queue};
 use openwire::{ConsumerInfo, DestinationKind};
@@ -262,6 +265,7 @@ impl StompAdapter {
         };
         let settings = Arc::clone(&scope.shared.stomp);
         let route = destination.route(&settings.default_topic_exchange);
+        subscription.source = (!route.0.is_empty()).then(|| (route.0.into(), route.1.into()));
         let watcher = self.watcher(&subscription, route, conn, scope)?;
         let queue = self.prepare_queue(frame, &destination, scope)?;
         if info.no_local {
@@ -428,7 +432,19 @@ impl StompAdapter {
         Ok(())
     }
 
-    /// The queue of a consumer was deleted, or its deliveries are overdue.
+    /// The tags of the subscriptions whose topic or exchange the user may no longer read.
+    pub fn revoked_topics(&self, review: &RightsReview<'_, '_>) -> BTreeMap<&str, Forbidden> {
+        let revoked = self.subscriptions.open().filter_map(|subscription| {
+            let (exchange, key) = subscription.source.as_ref()?;
+            Some((
+                &*subscription.tag,
+                review.check_source(exchange, key).err()?,
+            ))
+        });
+        revoked.collect()
+    }
+
+    /// The queue of a consumer was deleted, its deliveries are overdue, or its right is revoked.
     pub(super) fn cancelled(
         &mut self,
         tag: &str,

@@ -31,6 +31,8 @@ pub(super) struct AdapterSubscription {
     /// As the client wrote it.
     pub destination: Box<str>,
     pub queue: Arc<str>,
+    /// The exchange and the key to which its queue is bound, unless it has named the queue itself.
+    pub source: Option<(Box<str>, Box<str>)>,
     /// UNSUBSCRIBE can delete its queue.
     pub is_of_topic: bool,
     /// It also gets advisories.
@@ -84,6 +86,11 @@ impl AdapterSubscriptions {
         self.by_number.values().filter(|it| it.is_watcher).count()
     }
 
+    /// Those that have not ended.
+    pub fn open(&self) -> impl Iterator<Item = &AdapterSubscription> {
+        self.by_number.values().filter(|it| !it.is_ended)
+    }
+
     pub fn get_mut(&mut self, number: u64) -> Option<&mut AdapterSubscription> {
         self.by_number.get_mut(&number)
     }
@@ -123,6 +130,9 @@ impl AdapterSubscriptions {
     pub fn state_bytes(&self) -> usize {
         let one = |it: &AdapterSubscription| {
             2 * (size_of_val(it) + it.tag.len() + it.destination.len() + ENTRY_BYTES)
+                + it.source
+                    .as_ref()
+                    .map_or(0, |(exchange, key)| exchange.len() + key.len())
                 + it.unconsumed.bytes
         };
         self.by_number.values().map(one).sum()

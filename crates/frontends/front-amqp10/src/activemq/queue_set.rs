@@ -13,7 +13,7 @@ use broker::topology::{Pattern, TopologyFact};
 use broker::user_shares::ShareClaim;
 use declarations::activemq::destination::{DestinationName, pattern};
 use gateway::frontend::Context;
-use gateway::guard::{NEWS_BATCH, NEWS_MAX, SessionCommand};
+use gateway::guard::{NEWS_BATCH, NEWS_MAX, RightsReview, SessionCommand};
 use jms::{ConsumerSources, JmsRights, is_followed};
 use openwire::DestinationKind;
 
@@ -41,6 +41,8 @@ struct QueueTurns {
     /// Until the link is attached.
     first: Vec<(QueueId, ConsumerOptions)>,
     members: BTreeMap<ConsumerId, QueueMember>,
+    /// The queues that it has left, because the user may no longer read them.
+    left: Vec<QueueId>,
     ready: VecDeque<ConsumerId>,
     current: Option<ConsumerId>,
     /// Every queue has got a turn for the client's present drain.
@@ -59,6 +61,12 @@ pub(crate) enum QueueNews {
     Ready,
     Drained,
     Deleted,
+}
+
+/// What a review of rights does to a link whose wildcard stays permitted.
+pub(crate) enum QueueChange {
+    Leave(Rc<LinkQueues>, ConsumerId),
+    Return(Rc<LinkQueues>, QueueId),
 }
 
 impl LinkQueues {
@@ -161,6 +169,16 @@ impl LinkQueues {
         }
         turns.is_draining &= turns.current.is_some();
         turns.current.is_none()
+    }
+
+    pub fn review(self: &Rc<Self>, review: &RightsReview<'_, '_>) -> Vec<QueueChange> {
+        let turns = self.turns.borrow();
+        let may_read = |queue: QueueId| review.check_queue(queue).is_ok();
+        let refused = turns.members.iter().filter(|(_, it)| !may_read(it.queue));
+        let leaving = refused.map(|(consumer, _)| QueueChange::Leave(Rc::clone(self), *consumer));
+        let permitted = turns.left.iter().filter(|queue| may_read(**queue));
+        let returning = permitted.map(|queue| QueueChange::Return(Rc::clone(self), *queue));
+        leaving.chain(returning).collect()
     }
 
     fn follow(
@@ -284,6 +302,31 @@ impl Amqp10Session {
 pub(super) type NewQueue = (LinkNumber, Rc<LinkQueues>, QueueId);
 
 impl crate::connection::Amqp10Connection {
+    pub fn change_queues(&mut self, change: QueueChange, scope: &mut Amqp10Scope<'_, '_>) {
+        match change {
+            QueueChange::Leave(queues, consumer) => {
+                let mut turns = queues.turns.borrow_mut();
+                let queue = turns.members.get(&consumer).map(|it| it.queue);
+                turns.left.extend(queue);
+                drop(turns);
+                let token = scope.client.answers.new_token();
+                scope.command(SessionCommand::Detach { token, consumer });
+                self.with_consumer(consumer, scope, |session, handle, scope| {
+                    session.take_queue_news(handle, consumer, QueueNews::Deleted, scope);
+                });
+            }
+            QueueChange::Return(queues, id) => {
+                queues.turns.borrow_mut().left.retain(|queue| *queue != id);
+                let link = queues.turns.borrow().link;
+                if let Some((link, queue)) = link.zip(scope.cx.topology.queue_by_id(id))
+                    && let Err(error) = queues.follow(id, &queue.spec.name, scope)
+                {
+                    self.fail_link(link, &error, scope);
+                }
+            }
+        }
+    }
+
     /// Gives the new queues to their links, unless an outside backend must first decide about them.
     pub fn follow_undecided(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
         while !scope.client.jms.new_queues.is_empty() {

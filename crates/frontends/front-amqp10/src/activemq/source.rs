@@ -19,6 +19,7 @@ use broker::work::WorkAccount;
 use declarations::activemq::destination::{COMPOSITE_MAX, DestinationName, split_composite};
 use declarations::activemq::names::{DEAD_LETTERS, dead_letter};
 use formats::amqp10::delivery::Amqp10Delivery;
+use gateway::guard::RightsReview;
 use gateway::report::LinkFilterReport;
 use jms::{
     ClientNotice, ConsumerSources, JmsRights, apply_options, consumer_filter, redelivery_counter,
@@ -512,6 +513,10 @@ impl SourceNode for JmsSource {
             .is_some_and(|(queue, _)| queue == delivery.queue)
             && rights.filters_topics(scope.cx)
             && subscribed.is_some_and(|it| JmsRights(rights).is_hidden(it, record, scope.cx))
+    }
+
+    fn check_again(&self, review: &RightsReview<'_, '_>) -> Result<(), Amqp10Error> {
+        Ok(JmsRights(review.rights).authorize_reading(&self.request.places, review.cx)?)
     }
 
     fn queues(&self) -> Option<&Rc<LinkQueues>> {

@@ -102,7 +102,7 @@ impl Amqp10Connection {
 
     /// `None` if the consumer's link has ended.
     #[inline]
-    fn with_consumer(
+    pub fn with_consumer(
         &mut self,
         consumer: ConsumerId,
         scope: &mut Amqp10Scope<'_, '_>,

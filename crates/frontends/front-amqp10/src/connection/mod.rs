@@ -5,6 +5,7 @@ mod events;
 mod open;
 mod rehearsal;
 mod report;
+mod revocation;
 mod sasl;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,6 @@ use gateway::shell::Input;
 
 use crate::client::Amqp10ClientState;
 use crate::error::Amqp10Error;
-use crate::rabbitmq::management::token;
 use crate::scope::Amqp10Scope;
 use crate::session::{Amqp10Session, SessionPhase};
 use crate::settings::{ALARM_BYTES_MAX, BACKLOG_BYTES_MAX};
@@ -278,13 +278,13 @@ impl Amqp10Connection {
     }
 
     pub fn has_work(&self, client: &Amqp10ClientState) -> bool {
-        !self.unfinished.is_empty() || !client.accepted.is_empty() || client.has_renewed_token
+        !self.unfinished.is_empty() || !client.accepted.is_empty() || client.needs_review
     }
 
     /// Ends a batch: sends settlements, dispositions and credit.
     pub fn finish(&mut self, scope: &mut Amqp10Scope<'_, '_>) {
-        if std::mem::take(&mut scope.client.has_renewed_token) {
-            self.with_each_session(scope, token::detach_unauthorized);
+        if std::mem::take(&mut scope.client.needs_review) {
+            self.review_rights(scope);
         }
         scope.flush_accepted();
         (scope.cx).set_held_output(scope.client.session, scope.client.backlog_bytes);

@@ -175,7 +175,7 @@ impl Amqp10Session {
         match link.attach_consumer(queue, options, scope) {
             Err(error) => self.refuse_outgoing(attach, &link, &error, scope),
             Ok(token) => {
-                let kept = KeptAttach::of(attach);
+                let (kept, reviews) = (KeptAttach::of(attach), scope.client.reviews);
                 scope
                     .client
                     .answers
@@ -192,6 +192,8 @@ impl Amqp10Session {
                                     scope,
                                 ),
                             Ok(_) => {
+                                // A review in between has missed it, too.
+                                scope.client.needs_review |= scope.client.reviews != reviews;
                                 session.complete_outgoing(&kept.attach(), link, &answer, scope)
                             }
                             Err(refusal) => session.refuse_outgoing(

@@ -176,20 +176,53 @@ fn a_connection_gains_and_loses_the_groups_of_its_user() {
     }
 }
 
-#[test]
-fn a_link_ends_if_one_of_its_queues_returns_after_its_right_is_gone() {
-    let node = &mut jms_node(ActivemqSettings::default());
-    let mut peer = client(node, "");
-    assert_eq!(peer.attach(node, receiver(1, "a,b")), "attach 1");
-    node.change(TopologyChange::DeleteQueue { name: "b".into() });
+/// `guest` may configure and write everything.
+fn permit_reading(node: &mut GatewayHarness, read: &str) {
     node.change(TopologyChange::SetUser(UserSpec::created("guest")));
     node.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: ".*".into(),
         write: ".*".into(),
+        read: read.into(),
         ..PermissionSpec::new("guest")
     }));
-    let answer = send(&mut peer, node, "b", "m");
-    assert!(
-        answer.contains("detach 1 amqp:unauthorized-access"),
-        "{answer}"
-    );
+}
+
+#[test]
+fn a_link_ends_with_the_right_for_any_of_its_destinations() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    let sources = [
+        "a",
+        "a,b",
+        "topic://news",
+        "topic://payroll",
+        "/topic/payroll",
+    ];
+    for (handle, from) in (1..).zip(sources) {
+        assert_eq!(
+            peer.attach(node, receiver(handle, from)),
+            format!("attach {handle}")
+        );
+    }
+    node.change(TopologyChange::DeleteQueue { name: "b".into() });
+    limit_topics(node, "^news$");
+    let detached = |handle| format!("detach {handle} amqp:unauthorized-access");
+    assert_eq!(peer.read(node), [4, 5].map(detached).join("; "));
+    permit_reading(node, "^(a|amq.topic)$");
+    assert_eq!(peer.read(node), detached(2));
+}
+
+#[test]
+fn a_wildcard_leaves_a_queue_while_its_user_may_not_read_it() {
+    let node = &mut jms_node(ActivemqSettings::default());
+    let mut peer = client(node, "");
+    for queue in ["q.a", "q.b"] {
+        send(&mut peer, node, queue, "m");
+    }
+    assert_eq!(peer.attach(node, receiver(1, "q.*")), "attach 1");
+    for (read, expected) in [(r"^q\.[a*]$", [1, 0]), (".*", [1, 1])] {
+        permit_reading(node, read);
+        let consumers = ["q.a", "q.b"].map(|it| node.queue_status(it).unwrap().consumers);
+        assert_eq!((consumers, peer.read(node).as_str()), (expected, ""));
+    }
 }

@@ -1,7 +1,7 @@
 //! Management over AMQP.
 
 use amqp10::{Attach, Map, Message, Properties, Transfer, Value, descriptor, write_section};
-use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
+use gateway::access::{Action, Grant, GrantPattern, Grants};
 use testbed::amqp10_client::{Amqp10Peer, credit, node, receiver, sender};
 use testbed::harness::GatewayHarness;
 use testbed::harness_backend::HarnessBackend;
@@ -378,16 +378,24 @@ fn a_request_that_cannot_be_answered_is_not_executed() {
 #[test]
 fn a_new_token_ends_the_links_that_have_lost_their_right() {
     let node = &mut node();
+    let mut backend = HarnessBackend::granting(Grants::everything());
+    backend.expires = Some(node.now().plus(60_000));
+    node.set_backend(Some(backend));
     let mut peer = manager(node);
     peer.attach(node, receiver(0, "/queues/q"));
     assert_eq!(
-        peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"t")),
+        peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"guest")),
         "204"
     );
-    node.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    node.change(TopologyChange::SetPermission(PermissionSpec::new("guest")));
+    let grant = Grant {
+        vhost: GrantPattern::any(),
+        action: Action::Write,
+        name: GrantPattern::any(),
+        key: None,
+    };
+    node.backend().grants = Some(Grants::new(vec![grant]).unwrap());
     assert_eq!(
-        peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"t")),
+        peer.request_with(node, "PUT /auth/tokens", Value::Binary(b"guest")),
         "transfer 9  settled; detach 0 amqp:unauthorized-access"
     );
 }
@@ -395,7 +403,7 @@ fn a_new_token_ends_the_links_that_have_lost_their_right() {
 #[test]
 fn a_new_token_without_an_answer_is_not_refused() {
     let node = &mut node();
-    let mut backend = HarnessBackend::granting(gateway::access::Grants::everything());
+    let mut backend = HarnessBackend::granting(Grants::everything());
     backend.expires = Some(node.now().plus(60_000));
     node.set_backend(Some(backend));
     let mut peer = manager(node);

@@ -22,7 +22,7 @@ impl OpenwireConnection {
             Signal::ShowedLife => scope.wire.liveness.count_input(scope.cx),
             Signal::LoginFinished(result) => self.login_finished(result, scope),
             Signal::RightsDecided => self.rights_decided(scope),
-            Signal::RightsChanged => unreachable!("consumers are kept"),
+            Signal::RightsChanged => self.review_rights(scope),
             Signal::Timer => self.on_timer(scope),
             Signal::BatchEnd => self.finish_batch(scope),
             Signal::Unblocked => self.resume_blocked(scope),

@@ -5,7 +5,7 @@
 use gateway::clock::SteadyTime;
 use gateway::frontend::CloseMode;
 use jms::policy::SlowAckPolicy;
-use openwire::{ConsumerControl, OpenwireCommand};
+use openwire::{ConsumerControl, ConsumerId, OpenwireCommand};
 
 use super::requeue::LastDelivered;
 use crate::connection::OpenwireConnection;
@@ -16,16 +16,11 @@ const SAMPLE_MS: u64 = 1_000;
 const TOO_SLOW: &str =
     "a consumer has acknowledged nothing for longer than its policy's slow_ack_timeout";
 
-pub(crate) struct AckWatch {
-    policy: SlowAckPolicy,
-    state: AckState,
-}
-
 #[derive(Clone, Copy)]
-enum AckState {
-    Active,
+pub(crate) enum AckWatch {
+    Active(SlowAckPolicy),
     /// Every sample since this time has found messages and no acknowledgement.
-    Silent(SteadyTime),
+    Silent(SlowAckPolicy, SteadyTime),
     /// The client was told at this time to close the consumer.
     Told(SteadyTime),
 }
@@ -33,13 +28,28 @@ enum AckState {
 impl AckWatch {
     pub fn start(policy: SlowAckPolicy, scope: &mut OpenwireScope<'_, '_>) -> AckWatch {
         scope.wire.liveness.check_in(SAMPLE_MS, scope.cx);
-        let state = AckState::Active;
-        AckWatch { policy, state }
+        AckWatch::Active(policy)
+    }
+
+    /// Asks the client to close a consumer. If it does not, the server does.
+    pub fn tell(consumer: &ConsumerId, scope: &mut OpenwireScope<'_, '_>) -> AckWatch {
+        scope.send(&OpenwireCommand::ConsumerControl(ConsumerControl {
+            consumer_id: Some(consumer.clone()),
+            close: true,
+            ..ConsumerControl::default()
+        }));
+        let now = scope.cx.steady_now();
+        scope.wire.liveness.check_at(now.plus(SAMPLE_MS));
+        AckWatch::Told(now)
+    }
+
+    pub fn is_told(&self) -> bool {
+        matches!(self, AckWatch::Told(_))
     }
 
     pub fn acknowledged(&mut self) {
-        if let AckState::Silent(_) = self.state {
-            self.state = AckState::Active;
+        if let AckWatch::Silent(policy, _) = *self {
+            *self = AckWatch::Active(policy);
         }
     }
 }
@@ -53,33 +63,26 @@ impl OpenwireConnection {
                 continue;
             };
             scope.wire.liveness.check_at(now.plus(SAMPLE_MS));
-            watch.state = match watch.state {
-                AckState::Told(at) => {
+            **watch = match **watch {
+                AckWatch::Told(at) => {
                     overdue.extend((now.since(at) >= SAMPLE_MS).then_some(key));
                     continue;
                 }
-                AckState::Active | AckState::Silent(_)
+                AckWatch::Active(policy) | AckWatch::Silent(policy, _)
                     if !is_reading || consumer.dispatched.len() == 0 =>
                 {
-                    AckState::Active
+                    AckWatch::Active(policy)
                 }
-                AckState::Active => AckState::Silent(now),
-                AckState::Silent(at) if now.since(at) < watch.policy.timeout_ms => continue,
+                AckWatch::Active(policy) => AckWatch::Silent(policy, now),
+                AckWatch::Silent(policy, at) if now.since(at) < policy.timeout_ms => continue,
                 // STOMP has no frame that ends one subscription.
-                AckState::Silent(_)
-                    if watch.policy.closes_connection || scope.wire.stomp.is_some() =>
+                AckWatch::Silent(policy, _)
+                    if policy.closes_connection || scope.wire.stomp.is_some() =>
                 {
                     scope.explain_close(TOO_SLOW);
                     return scope.end_connection(TOO_SLOW, CloseMode::AfterFlush);
                 }
-                AckState::Silent(_) => {
-                    scope.send(&OpenwireCommand::ConsumerControl(ConsumerControl {
-                        consumer_id: Some(consumer.id.clone()),
-                        close: true,
-                        ..ConsumerControl::default()
-                    }));
-                    AckState::Told(now)
-                }
+                AckWatch::Silent(..) => AckWatch::tell(&consumer.id, scope),
             };
         }
         for key in overdue {

@@ -15,6 +15,8 @@ pub(crate) struct QueueAttachments {
     parts: Vec<QueueAttachment>,
     /// Names and patterns of queues to attach to, including queues created later.
     followed: Vec<Pattern>,
+    /// The queues that it has left, because the user may no longer read them.
+    pub left: Vec<QueueId>,
     /// Whether several queues share the window.
     is_shared: bool,
     /// A browser of several queues that is not told of their end yet.
@@ -116,6 +118,7 @@ impl QueueAttachments {
         QueueAttachments {
             parts: Vec::new(),
             followed,
+            left: Vec::new(),
             is_shared,
             is_browsing: false,
         }

@@ -35,7 +35,7 @@ pub(crate) struct OpenwireConsumer {
     pub advisories: ConsumerAdvisories,
     /// The client was told that a limit keeps the consumer from a new queue.
     pub has_missed_queue: bool,
-    /// Set if its policy ends slow consumers.
+    /// Set if its policy ends slow consumers, or if its right is revoked.
     pub ack_watch: Option<Box<AckWatch>>,
     pub _claim: ShareClaim,
 }
@@ -71,6 +71,11 @@ impl PendingConsumer {
         if self.error.is_none() {
             self.error = error;
         }
+    }
+
+    /// The command fails when all attachments are answered.
+    pub fn refuse(&mut self, error: OpenwireError) {
+        self.error.get_or_insert(error);
     }
 
     /// The client's command, and its result.

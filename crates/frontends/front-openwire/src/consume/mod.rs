@@ -17,6 +17,7 @@ pub(crate) mod open;
 pub(crate) mod policy_prefetch;
 mod pull;
 pub(crate) mod requeue;
+mod revocation;
 pub(crate) mod subscription;
 pub(crate) mod subscription_recovery;
 pub(crate) mod undecided;

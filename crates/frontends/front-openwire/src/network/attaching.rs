@@ -9,7 +9,7 @@ use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::wildcard;
-use gateway::guard::ConsumerPermit;
+use gateway::guard::{ConsumerPermit, RightsReview};
 use jms::queues_matching;
 use openwire::DestinationKind;
 
@@ -135,6 +135,18 @@ impl Forwarder {
         let attach = permit.attach(token, consumer, options);
         scope.push(attach);
         consumer
+    }
+
+    /// Fails if the peer's user may no longer read all that is forwarded to it.
+    pub fn check_again(&self, review: &RightsReview<'_, '_>) -> Result<(), String> {
+        let mut queues = self
+            .demands
+            .all
+            .values()
+            .flat_map(|it| it.attachments.keys());
+        let refusal = queues.find_map(|queue| review.check_queue(*queue).err());
+        let refusal = refusal.or_else(|| review.revoked_bindings().pop().map(|it| it.reason));
+        refusal.map_or(Ok(()), |forbidden| Err(quoted(&forbidden.to_string())))
     }
 
     /// A queue was created.

@@ -101,7 +101,7 @@ impl OpenwireScope<'_, '_> {
     }
 
     /// `named` is the header that says what has failed.
-    pub(super) fn write_error_of(&mut self, message: &str, named: (&str, Option<&str>)) {
+    fn write_error_of(&mut self, message: &str, named: (&str, Option<&str>)) {
         /// A message can quote the client's headers.
         const MESSAGE_BYTES_MAX: usize = 400;
         let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
@@ -112,6 +112,14 @@ impl OpenwireScope<'_, '_> {
         frame.optional("version", is_negotiating.then_some("1.0,1.1,1.2"));
         frame.header("content-type", "text/plain");
         frame.body(message.as_bytes());
+    }
+
+    /// Tells the client that a subscription has ended. The caller must close its consumer.
+    pub fn cancel_subscription(&mut self, number: i64, reason: &str) {
+        let ended = self.wire.stomp().subscriptions.remove(number);
+        let id = ended.as_ref().and_then(|it| it.id.as_deref());
+        let message = format!("Server cancelled subscription: {reason}");
+        self.write_error_of(&message, ("subscription", id));
     }
 
     /// An operator closes the connection.

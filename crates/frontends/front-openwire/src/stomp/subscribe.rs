@@ -352,14 +352,8 @@ impl OpenwireConnection {
         if consumer.opening.is_some() || (is_queue && !consumer.info.browser) {
             return;
         }
-        let Some(ended) = stomp.subscriptions.remove(key.1) else {
-            return;
-        };
-        let message = format!(
-            "Server cancelled subscription: the queue of {} is deleted",
-            ended.destination
-        );
-        scope.write_error_of(&message, ("subscription", ended.id.as_deref()));
+        let reason = format!("the queue of {} is deleted", subscription.destination);
+        scope.cancel_subscription(key.1, &reason);
         self.close_consumer(key, LastDelivered::Unknown, scope);
     }
 }

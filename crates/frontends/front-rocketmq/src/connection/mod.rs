@@ -292,7 +292,8 @@ impl ConnectionParts {
             Signal::Close(CloseReason::Stopping) => {}
             Signal::Close(reason) => self.input.close(session, &reason.to_string(), scope.cx),
             Signal::Closed => scope.shared.close(scope.caller, scope.cx),
-            // A connection never waits for a login, a backend or the end of an alarm.
+            // A connection never waits for a login, a backend or the end of an alarm. It can have several users, so
+            // `consume::changes` follows their rights.
             Signal::LoginFinished(_)
             | Signal::RightsDecided
             | Signal::RightsChanged

@@ -1,18 +1,22 @@
 //! Changes under a consumer that waits: to its rights, its group or its topic.
 //!
-//! A pull is checked again when it is answered. A pop must not lease a message that it may not have, so it is checked
-//! after the change, and cancelled if its outcome would differ. Its answer then refuses it, or starts it again.
+//! A pull is checked again when it is answered, and at once after a change of its user's rights. A pop must not lease a
+//! message that it may not have, so it is checked after the change, and cancelled if its outcome would differ. Its
+//! answer then refuses it, or starts it again.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use broker::command_batch::LeaseSource;
-use broker::id::{AddressId, ConsumerGroupId};
+use broker::id::{AddressId, ConsumerGroupId, SessionId};
 use broker::topology::TopologyFact;
 use declarations::rocketmq::changed_settings;
+use gateway::access::user_with_changed_rights;
 use gateway::frontend::Context;
 use gateway::guard::SessionCommand;
 
 use super::pop::current_source;
+use super::pull::refuse;
 use crate::RocketmqFrontend;
 use crate::tools::forbidden;
 
@@ -28,6 +32,7 @@ pub struct ConsumerChanges {
 struct ChangedObjects {
     groups: BTreeSet<ConsumerGroupId>,
     topics: BTreeSet<AddressId>,
+    users: BTreeSet<Arc<str>>,
     is_all: bool,
 }
 
@@ -60,7 +65,11 @@ impl ConsumerChanges {
             | TopologyFact::PermissionSet(_)
             | TopologyFact::PermissionRemoved { .. }
             | TopologyFact::TopicPermissionSet(_)
-            | TopologyFact::TopicPermissionRemoved { .. } => self.changed().is_all = true,
+            | TopologyFact::TopicPermissionRemoved { .. } => {
+                // The requests of a deleted user have ended already.
+                let user = user_with_changed_rights(fact).cloned();
+                self.changed().users.extend(user);
+            }
             // The broker itself ends the requests for a removed address.
             TopologyFact::AddressSet { .. }
             | TopologyFact::AddressRemoved { .. }
@@ -87,18 +96,40 @@ impl ConsumerChanges {
 
 impl RocketmqFrontend {
     /// Looks at the pending requests once for all changes of a batch.
-    pub(crate) fn check_waiting_pops(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn check_waiting_consumers(&mut self, cx: &mut Context<'_>) {
         let Some(changed) = self.shared.consumer_changes.unchecked.take() else {
             return;
         };
-        let pops = self.shared.pending.pops();
-        let concerned = Vec::from_iter(pops.filter(|(_, _, source)| changed.contains(*source)));
-        for (take, responder, source) in concerned {
+        let used_by = |user: &Arc<str>| self.shared.connections.used_by(user);
+        let sessions = BTreeSet::from_iter(changed.users.iter().flat_map(used_by));
+        self.refuse_held_pulls(&sessions, cx);
+        let concerned = self.shared.pending.pops().filter(|(_, responder, source)| {
+            changed.contains(*source) || sessions.contains(&responder.session)
+        });
+        for (take, responder, source) in Vec::from_iter(concerned) {
             self.with(responder.session, cx, |_, scope| {
                 scope.caller.continue_request(responder);
                 if current_source(responder, source, scope) != Ok(source) {
                     let cancel = SessionCommand::CancelTake { take, source };
                     scope.cx.commands.push(responder.session, cancel);
+                }
+            });
+        }
+    }
+
+    /// Their reads stay in the broker until they are due, and keep their places in the user's share.
+    fn refuse_held_pulls(&mut self, sessions: &BTreeSet<SessionId>, cx: &mut Context<'_>) {
+        if sessions.is_empty() {
+            return;
+        }
+        let pulls = self.shared.pending.held_pulls();
+        let concerned = pulls.filter(|(_, responder, _)| sessions.contains(&responder.session));
+        for (token, responder, source) in Vec::from_iter(concerned) {
+            self.with(responder.session, cx, |_, scope| {
+                scope.caller.continue_request(responder);
+                if let Err(refused) = current_source(responder, source, scope) {
+                    scope.shared.pending.take(token);
+                    refuse(responder, &refused, scope.cx);
                 }
             });
         }

@@ -71,19 +71,18 @@ impl PullRequest {
         self.began
     }
 
+    pub fn is_held(&self) -> bool {
+        self.is_held
+    }
+
     /// A pull needs what a pop of its queue needs.
-    fn check_again(
-        &self,
-        responder: Responder,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let source = LeaseSource {
+    pub fn source(&self) -> LeaseSource {
+        LeaseSource {
             group: self.group,
             first: self.partition,
             any_of: None,
             subscriber: None,
-        };
-        pop::current_source(responder, source, scope).map(drop)
+        }
     }
 
     /// Whether the group's subscription has changed since the pull began.
@@ -111,10 +110,9 @@ impl RocketmqConsumer {
                 .max(scope.cx.now.since(pull.asked_at));
         }
         let changes = scope.shared.consumer_changes.count;
-        // Any pull with messages may have waited for the output.
+        // A pull that is not held may have waited for the output, and may be held next.
         if std::mem::replace(&mut pull.changes_seen, changes) != changes
-            && (pull.is_held || !result.messages.is_empty())
-            && let Err(refused) = pull.check_again(responder, scope)
+            && let Err(refused) = pop::current_source(responder, pull.source(), scope)
         {
             return refuse(responder, &refused, scope.cx);
         }
@@ -479,7 +477,7 @@ fn selection(
 }
 
 /// Refuses a pull, with the header fields that every response needs.
-fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
+pub(super) fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
     let header = PullMessageResponse::default();
     responder.record_error(refused, cx);
     responder.fields_under(refused.code, Some(&refused.remark), &header, cx);

@@ -244,6 +244,20 @@ impl PendingRequests {
             })
     }
 
+    /// The pulls that wait for messages.
+    pub fn held_pulls(&self) -> impl Iterator<Item = (Token, Responder, LeaseSource)> {
+        self.requests
+            .iter()
+            .filter_map(|(token, request)| match &request.continuation {
+                RocketmqContinuation::Request(RequestContinuation::Pull(pull))
+                    if pull.is_held() =>
+                {
+                    Some((token, request.responder, pull.source()))
+                }
+                RocketmqContinuation::Request(_) | RocketmqContinuation::Shared(_) => None,
+            })
+    }
+
     pub fn take(&mut self, token: Token) -> Option<PendingRequest> {
         let request = self.requests.take(token)?;
         let session = request.responder.session;

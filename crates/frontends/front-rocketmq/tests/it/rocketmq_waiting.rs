@@ -168,13 +168,11 @@ fn a_request_that_waits_gets_no_message_that_a_new_one_would_not_get() {
         test.allow_everything();
         assert_eq!(test.codes(), [0; 0], "{number}: nothing has changed");
         change(&mut test);
-        assert_eq!(
-            test.codes(),
-            [16, 16],
-            "{number}: the pop and the notification"
-        );
+        // The first two change the user's rights, which also ends the pull at once.
+        let at_once = if number < 2 { 3 } else { 2 };
+        assert_eq!(test.codes(), vec![16; at_once], "{number}");
         test.send(0, "m");
-        assert_eq!(test.codes(), [16], "{number}: the pull");
+        assert_eq!(test.codes(), vec![16; 3 - at_once], "{number}: the pull");
         test.allow_everything();
         test.wait(Code::PopMessage, &[]);
         let answers = test.answers();

@@ -12,6 +12,8 @@
 //!   repeated after growing pauses, and at last the connection is closed.
 //! - News, such as an advisory, waits for as long as the backend fails. It holds no input and closes no connection,
 //!   unless the login has [lapsed](crate::access::RightsAnswer::Lapsed).
+//! - A connection that has used a right to read gets a [review](super::review) when that decision expires. Its
+//!   consumers go on while the backend fails, but not beyond the grace of a login that has lapsed.
 //! - A connection has at most [`OPEN_MAX`] open questions, a request at most [`QUESTIONS_MAX`], and it waits at most
 //!   for the grace, or for [`WAIT_MS`] if that is longer.
 
@@ -24,7 +26,7 @@ use broker::map::IdMap;
 
 use super::known_decision::{DecisionTable, KnownDecision};
 use super::wanted_right::WantedRight;
-use crate::access::{Access, RightsAsker, RightsDecision, RightsQuestion};
+use crate::access::{Access, RightsAnswer, RightsAsker, RightsDecision, RightsQuestion};
 
 /// Why a connection is closed whose request has waited in vain.
 pub const UNDECIDED: &str = "the login backend has not answered a question about a permission";
@@ -45,6 +47,8 @@ const RETRY_MS_MAX: u64 = 2_000;
 const RENEWAL_WAIT_MS_MAX: u64 = 5_000;
 /// How long a backend counts as failing after a question without an answer.
 const FAILING_MS: u64 = 60_000;
+/// A review is repeated this long after the first answer to its questions, so that it finds several.
+const REVIEW_PAUSE_MS: u64 = 100;
 
 /// The decisions for all connections whose rights are [asked](crate::access::RightsSource::Asked).
 #[derive(Default)]
@@ -57,6 +61,8 @@ struct DecisionsState {
     deadlines: BTreeSet<(Millis, SessionId)>,
     /// The same for those whose news waits.
     news_deadlines: BTreeSet<(Millis, SessionId)>,
+    /// The connections that need a review, by [`ReviewState::due`].
+    reviews: BTreeSet<(Millis, SessionId)>,
     /// For looking a right up without an allocation.
     key: Vec<u8>,
     /// The last right that was refused only because no rehearsal had asked for it.
@@ -90,6 +96,17 @@ struct SessionDecisions {
     wait: Option<RequestWait>,
     /// It takes the place of `wait` while news is rehearsed.
     news: Option<RequestWait>,
+    review: ReviewState,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ReviewState {
+    due: Option<Millis>,
+    is_running: bool,
+    /// The last review has lacked an answer, so the next one follows that.
+    awaits_answers: bool,
+    /// The last review has needed a right that the backend will never decide for this login.
+    has_lapsed: bool,
 }
 
 /// A question without an answer.
@@ -130,6 +147,8 @@ pub(crate) enum WaitEnd {
     TryAgain,
     /// Only news or a will has waited.
     TryNewsAgain,
+    /// The rights of its consumers must be checked.
+    Review,
     /// With this reason.
     Close(&'static str),
 }
@@ -180,6 +199,7 @@ impl Decisions {
             outlasts_connection: false,
             wait: None,
             news: None,
+            review: ReviewState::default(),
         };
         self.0.borrow_mut().sessions.insert(session, Box::new(own));
     }
@@ -222,6 +242,7 @@ impl Decisions {
             if let Some(news) = own.news {
                 state.news_deadlines.remove(&(news.due, session));
             }
+            move_review(&mut state.reviews, session, own.review.due, None);
         }
     }
 
@@ -271,7 +292,7 @@ impl Decisions {
 
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let state = self.0.borrow();
-        let firsts = [state.deadlines.first(), state.news_deadlines.first()];
+        let firsts = [&state.deadlines, &state.news_deadlines, &state.reviews].map(BTreeSet::first);
         firsts.into_iter().flatten().map(|(at, _)| *at).min()
     }
 
@@ -279,6 +300,16 @@ impl Decisions {
     pub(crate) fn take_overdue(&self, now: Millis) -> Option<(SessionId, WaitEnd)> {
         let state = &mut *self.0.borrow_mut();
         let is_due = |(at, _): &(Millis, SessionId)| *at <= now;
+        if state.reviews.first().is_some_and(is_due) {
+            let (_, session) = state.reviews.pop_first()?;
+            if let Some(own) = state.sessions.get_mut(&session)
+                && std::mem::take(&mut own.review).has_lapsed
+            {
+                own.is_abandoned = true;
+                return Some((session, WaitEnd::Close(LAPSED)));
+            }
+            return Some((session, WaitEnd::Review));
+        }
         if !state.deadlines.first().is_some_and(is_due) {
             state.news_deadlines.first().filter(|it| is_due(it))?;
             let (_, session) = state.news_deadlines.pop_first()?;
@@ -319,6 +350,13 @@ impl Decisions {
         let place = own.open.iter().position(|it| *it.key == *state.key)?;
         if !own.open.swap_remove(place).is_void {
             own.record(right, &state.key, decision, now);
+        }
+        if own.review.awaits_answers {
+            let before = own.review.due;
+            let is_denied = decision.answer == RightsAnswer::Deny;
+            let pause_ms = if is_denied { 0 } else { REVIEW_PAUSE_MS };
+            own.review.advance_to(now.plus(pause_ms));
+            move_review(&mut state.reviews, session, before, own.review.due);
         }
         if !own.open.is_empty() {
             return None;
@@ -410,6 +448,20 @@ impl Decisions {
         news.is_some()
     }
 
+    /// Runs the checks of a [review](super::review). They set the time of the next one.
+    pub(super) fn review<R>(&self, session: SessionId, checks: impl FnOnce() -> R) -> R {
+        let running = ReviewState {
+            is_running: true,
+            ..ReviewState::default()
+        };
+        let last = self.with(session, |own| std::mem::replace(&mut own.review, running));
+        let due = last.and_then(|it| it.due);
+        move_review(&mut self.0.borrow_mut().reviews, session, due, None);
+        let result = checks();
+        self.with(session, |own| own.review.is_running = false);
+        result
+    }
+
     /// The decisions that the rest of the rehearsal finds are kept as long as the connection.
     pub(super) fn keep(&self, session: SessionId) {
         self.with(session, |own| {
@@ -425,7 +477,14 @@ impl Decisions {
             return false;
         };
         right.write_key(&mut state.key);
-        own.permits(asking, right, &state.key, &mut state.unrehearsed)
+        let before = own.review.due;
+        let is_permitted = if own.review.is_running {
+            !own.review_finds_denied(asking, right, &state.key)
+        } else {
+            own.permits(asking, right, &state.key, &mut state.unrehearsed)
+        };
+        move_review(&mut state.reviews, asking.session, before, own.review.due);
+        is_permitted
     }
 
     pub(super) fn lacks_answers(&self, session: SessionId) -> bool {
@@ -486,6 +545,9 @@ impl SessionDecisions {
         let mut last = KnownDecision::default();
         if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
             known.last_use = known.last_use.max(last_use);
+            if known.is_permitted && right.is_to_read() && !self.review.awaits_answers {
+                self.review.advance_to(known.review_due());
+            }
             let is_awaited = waiting_since.is_some() && waiting_since <= known.decided;
             if now < known.renewed.min(known.expires) || is_awaited {
                 return known.is_permitted;
@@ -518,6 +580,34 @@ impl SessionDecisions {
             self.wait_for(&last, now);
         }
         last.is_permitted && !must_wait
+    }
+
+    /// Asks again if the decision has expired, or was evicted.
+    fn review_finds_denied(
+        &mut self,
+        asking: Asking<'_>,
+        right: WantedRight<'_>,
+        key: &[u8],
+    ) -> bool {
+        let (now, last_use) = (asking.now, self.next_use());
+        let mut last = KnownDecision::default();
+        if let Some(known) = self.tables[right.table()].entries.get_mut(key) {
+            known.last_use = known.last_use.max(last_use);
+            last = *known;
+        }
+        if last.has_lapsed && last.kept <= now {
+            self.review.has_lapsed = true;
+            self.review.advance_to(now);
+        } else if now < last.review_due() {
+            self.review.advance_to(last.review_due());
+        } else if self.ask(asking, right, key) {
+            // The result has moved the time of the review into the future, so this asks nothing.
+            return self.review_finds_denied(asking, right, key);
+        } else {
+            self.review.awaits_answers = true;
+            self.review.advance_to(now.plus(WAIT_MS));
+        }
+        last.is_denied()
     }
 
     fn next_use(&mut self) -> u64 {
@@ -618,6 +708,27 @@ impl SessionDecisions {
         let known = self.tables[right.table()].entry(key);
         known.last_use = known.last_use.max(last_use);
         known.record(decision, now);
+    }
+}
+
+impl ReviewState {
+    fn advance_to(&mut self, at: Millis) {
+        self.due = Some(self.due.map_or(at, |due| due.min(at)));
+    }
+}
+
+/// Keeps the index of reviews in step with the [`ReviewState::due`] of a connection.
+fn move_review(
+    reviews: &mut BTreeSet<(Millis, SessionId)>,
+    session: SessionId,
+    before: Option<Millis>,
+    after: Option<Millis>,
+) {
+    if before != after {
+        if let Some(at) = before {
+            reviews.remove(&(at, session));
+        }
+        reviews.extend(after.map(|at| (at, session)));
     }
 }
 

@@ -13,7 +13,7 @@ use crate::frontend::Context;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exception {
     /// A session settles deliveries that it holds, or asks for one more for a consumer that it has. The right was
-    /// checked when the consumer was attached. A client names only its own tags, never a position.
+    /// checked when the consumer was attached, and in each review. A client names only its own tags, never a position.
     HeldDelivery,
     /// The objects are known only from the answer. The front end shows nothing of it before
     /// [`Rights::check_message`] or [`Rights::check`].

@@ -88,9 +88,18 @@ impl KnownDecision {
         self.failures > 0
     }
 
+    pub fn is_denied(&self) -> bool {
+        !self.is_permitted && self.decided.is_some()
+    }
+
+    /// When a [review](super::review) asks again.
+    pub fn review_due(&self) -> Millis {
+        self.expires.max(self.renewed)
+    }
+
     /// A request goes on without a new answer, and must not use the expired one.
     pub fn withdraw(&mut self) {
-        (self.is_permitted, self.kept) = (false, self.expires);
+        (self.is_permitted, self.decided, self.kept) = (false, None, self.expires);
     }
 }
 

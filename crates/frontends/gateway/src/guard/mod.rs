@@ -17,6 +17,7 @@
 //!   [`TopologyChange`](broker::topology::TopologyChange) are complete: a new variant needs a rule.
 //! - Whatever needs no right is a variant of [`SessionCommand`], [`Exception`] or [`Waiver`], with its reason.
 //! - A right that an outside backend has not decided yet is refused. A request waits for it in a [`Rehearsal`].
+//! - A consumer outlasts the loss of its right only until the next [`RightsReview`].
 //! - A user without restrictions costs one comparison for each proof.
 //!
 //! # Caveats
@@ -43,6 +44,7 @@ mod parts;
 mod permit;
 mod queues;
 mod rehearsal;
+mod review;
 mod rights;
 mod sends;
 mod series;
@@ -63,6 +65,7 @@ pub use links::LinkRights;
 pub use mqtt::{MqttIdentity, MqttSessionUse};
 pub use queues::ConsumerPermit;
 pub use rehearsal::{NEWS_BATCH, NEWS_MAX, Rehearsal};
+pub use review::{RevokedBinding, RightsReview};
 pub use rights::{ConnectorLists, Rights};
 pub use sends::SendPermit;
 pub use series::DeclarationSeries;

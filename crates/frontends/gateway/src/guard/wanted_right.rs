@@ -51,6 +51,15 @@ impl<'a> WantedRight<'a> {
         }
     }
 
+    pub fn is_to_read(self) -> bool {
+        match self {
+            WantedRight::Vhost => false,
+            WantedRight::Queue(action, _)
+            | WantedRight::Exchange(action, _)
+            | WantedRight::Topic(action, ..) => action == Action::Read,
+        }
+    }
+
     pub fn table(self) -> usize {
         usize::from(matches!(self, WantedRight::Topic(..)))
     }

@@ -17,7 +17,7 @@
 //!
 //! - Connections get a signal in an order that depends on no hash.
 //! - A protocol gets its [`Input`] frame by frame, until the connection has used its share of [work](broker::work).
-//! - Timers and evictions have a budget of work, too. The rest follows in the next turns.
+//! - Timers, reviews of rights and evictions have a budget of work, too. The rest follows in the next turns.
 //! - Only a stop and the deletion of a virtual host walk all connections.
 //!
 //! # Caveats
@@ -34,11 +34,12 @@ mod service;
 mod signal;
 mod state;
 mod table;
+mod unreviewed;
 
 pub use input::Input;
 pub use input_gate::InputGate;
 pub use liveness::{Liveness, LivenessCheck, coarse};
-pub use service::{Connection, Revocation, Service};
+pub use service::{Connection, Service};
 pub use signal::{CloseReason, Signal};
 pub use state::ShellState;
 pub use table::Shell;

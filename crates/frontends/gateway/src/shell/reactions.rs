@@ -10,8 +10,8 @@ use broker::topology::{Topology, TopologyFact};
 use broker::work::{TURN, cost};
 
 use super::evictions::{Eviction, close_if_evicted, close_some};
-use super::{CloseReason, Connection, Input, Revocation, Service, Signal};
-use crate::access::{Denied, User, locked_out};
+use super::{CloseReason, Connection, Input, Service, Signal};
+use crate::access::{Denied, User, locked_out, user_with_changed_rights};
 use crate::client_memory::BufferedBytes;
 use crate::clock::Clocks;
 use crate::frontend::{Alarms, Context, Frontend, Peer};
@@ -51,6 +51,10 @@ impl<S: Service> Frontend for S {
 
     fn rights_decided(&mut self, session: SessionId, cx: &mut Context<'_>) {
         send(self, session, Signal::RightsDecided, cx);
+    }
+
+    fn decisions_expired(&mut self, session: SessionId) {
+        self.shell_mut().indexes.unreviewed.add_connection(session);
     }
 
     fn grants_expired(&mut self, session: SessionId, cx: &mut Context<'_>) {
@@ -112,11 +116,9 @@ impl<S: Service> Frontend for S {
         } else if let Some((user, state)) = locked_out(fact) {
             let sessions = self.sessions_of(user);
             Eviction::LockedOut(user.into(), state).begin(self, &sessions, cx);
-        } else if S::REVOCATION == Revocation::EndsConsumers
-            && let Some(user) = user_with_changed_rights(fact)
-        {
-            let sessions = self.sessions_of(user);
-            self.shell_mut().indexes.unreviewed.extend(sessions);
+        } else if let Some(user) = user_with_changed_rights(fact) {
+            let indexes = &mut self.shell_mut().indexes;
+            indexes.unreviewed.add_user(user, &indexes.users);
         }
     }
 
@@ -154,7 +156,7 @@ impl<S: Service> Frontend for S {
                 send(self, session, Signal::Timer, cx);
                 let is_moved = || !self.shell().indexes.timers.contains(&(at, session));
                 debug_assert!(at == cx.steady_now() || is_moved(), "a timer stays due");
-            } else if let Some(session) = indexes.unreviewed.pop_first() {
+            } else if let Some(session) = indexes.unreviewed.take_next(&indexes.users) {
                 send(self, session, Signal::RightsChanged, cx);
             } else {
                 break;
@@ -216,15 +218,4 @@ fn send(service: &mut impl Service, session: SessionId, signal: Signal<'_>, cx: 
     close_if_evicted(service, session, cx);
     service.on_signal(session, signal, cx);
     service.follow_up(cx);
-}
-
-fn user_with_changed_rights(fact: &TopologyFact) -> Option<&str> {
-    match fact {
-        TopologyFact::UserSet(spec) => Some(&spec.name),
-        TopologyFact::PermissionSet(spec) => Some(&spec.user),
-        TopologyFact::TopicPermissionSet(spec) => Some(&spec.user),
-        TopologyFact::PermissionRemoved { user, .. }
-        | TopologyFact::TopicPermissionRemoved { user, .. } => Some(user),
-        _ => None,
-    }
 }

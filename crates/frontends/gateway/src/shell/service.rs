@@ -57,18 +57,9 @@ pub trait Connection {
     fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport>;
 }
 
-/// What the loss of a permission does to the consumers that have needed it. New requests are always checked.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Revocation {
-    /// The user's connections get [`Signal::RightsChanged`], and end what is no longer permitted.
-    EndsConsumers,
-    KeepsConsumers,
-}
-
 /// The front end of a protocol, without what the shell does for it. The methods with empty defaults are for the state
 /// that its connections share. No method blocks.
 pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
-    const REVOCATION: Revocation;
     const TABLES: &'static [FrontendTable<Self>];
 
     fn shell(&self) -> &Shell<impl Connection>;

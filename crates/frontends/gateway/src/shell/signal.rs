@@ -15,7 +15,8 @@ pub enum Signal<'a> {
     /// The decisions that a [rehearsal](crate::guard::Rehearsal) has waited for are known, or the
     /// [predecessors](crate::predecessors) of a login have ended.
     RightsDecided,
-    /// The user's permissions have changed. Only sent with [`Revocation::EndsConsumers`](super::Revocation).
+    /// The user may have lost a right. The connection must end what fails a [review](crate::guard::RightsReview), and
+    /// tell its client.
     RightsChanged,
     /// The [timer](super::Connection::timer) is due. The connection must move or stop it.
     Timer,

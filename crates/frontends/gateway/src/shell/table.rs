@@ -8,6 +8,7 @@ use broker::map::IdMap;
 use broker::topology::FullNamespaces;
 
 use super::evictions::Eviction;
+use super::unreviewed::{ConnectionsByUser, UnreviewedConnections};
 use super::{Connection, ShellState};
 use crate::clock::SteadyTime;
 use crate::frontend::Context;
@@ -28,13 +29,12 @@ struct Slot<C> {
 #[derive(Default)]
 pub(super) struct Indexes {
     pub timers: BTreeSet<(SteadyTime, SessionId)>,
-    users: BTreeSet<(Arc<str>, SessionId)>,
+    pub users: ConnectionsByUser,
     /// Connections with something to do when the batch ends.
     pub unfinished: VecDeque<SessionId>,
     /// Connections that wait for the end of the alarms.
     pub blocked: BTreeSet<SessionId>,
-    /// Connections whose user's permissions have changed.
-    pub unreviewed: BTreeSet<SessionId>,
+    pub unreviewed: UnreviewedConnections,
     /// Connections that have lost their rights, and are not closed yet.
     pub evicted: BTreeMap<SessionId, Eviction>,
 }
@@ -68,13 +68,11 @@ impl<C: Connection> Shell<C> {
         self.slots.insert(session, slot);
     }
 
-    /// Takes a connection out without an end. `None` if it is unknown, or if a signal is due for it.
+    /// Takes a connection without consumers out, and does not end it.
+    /// `None` if it is unknown, or if a signal is due for it.
     pub fn remove(&mut self, session: SessionId) -> Option<C> {
         let (indexes, slot) = (&mut self.indexes, self.slots.get(&session)?);
-        if slot.entries.is_unfinished
-            || indexes.evicted.contains_key(&session)
-            || indexes.unreviewed.contains(&session)
-        {
+        if slot.entries.is_unfinished || indexes.evicted.contains_key(&session) {
             return None;
         }
         let mut slot = self.slots.remove(&session)?;

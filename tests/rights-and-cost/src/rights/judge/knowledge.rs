@@ -135,25 +135,18 @@ impl RightsJudge {
             Named::Topic(_) => party.may(RightTo::Read, message.vhost, to),
             _ => true,
         };
-        // A durable subscription keeps what it was entitled to when it was made.
-        let was_readable =
-            |to: &Named| !holder.is_exclusive && maker.may(RightTo::Read, message.vhost, to);
         if party.interface == Interface::Mqtt {
             return message.to.iter().any(is_readable);
         }
         // Nor does the name of its queue lead past a topic permission.
         if !is_subscriber && (is_jms || is_session(holder) || shared_key(holder).is_some()) {
             let may_read = |key: &str| {
-                let mut users = party.subscribed_as.iter().chain([&party.user]);
+                let mut users = party.former.iter().chain([&party.user]);
                 users.any(|user| user.may_read_key(message.vhost, key))
             };
             return message.to.iter().any(|to| to.topic().is_none_or(may_read));
         }
-        !is_subscriber
-            || message
-                .to
-                .iter()
-                .any(|to| is_readable(to) || was_readable(to))
+        !is_subscriber || message.to.iter().any(is_readable)
     }
 
     fn may_know(&self, party: &Party, mark: &str) -> bool {

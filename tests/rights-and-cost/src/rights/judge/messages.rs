@@ -75,7 +75,8 @@ impl RightsJudge {
                     .get(&id)
                     .is_none_or(|old| old.held <= holder.held);
             let needs_no_taker = is_resized || is_filtered || self.is_upstream(holder);
-            if !needs_no_taker && !takers.any(|it| self.may_read(it, id)) {
+            let may_settle = || step.actor.as_subscriber().any(|it| self.may_read(&it, id));
+            if !needs_no_taker && !takers.any(|it| self.may_read(it, id)) && !may_settle() {
                 self.report(
                     RightsRule::Removed,
                     format!("{} has lost a message", shown(holder)),

@@ -55,15 +55,25 @@ pub struct Party {
     /// It has said that it is another broker.
     pub is_bridge: bool,
     pub user: Rc<ModelUser>,
-    /// The rights with which it has subscribed. A revocation does not cancel consumers.
+    /// The rights that it loses in this step. Messages can be on their way until its consumers have ended.
+    pub former: Option<Rc<ModelUser>>,
+    /// The rights that its consumers have had. It may settle what it has got with them, but gets no more.
     pub subscribed_as: Vec<Rc<ModelUser>>,
 }
 
 impl Party {
     fn may(&self, verb: RightTo, vhost: &str, object: &Named) -> bool {
-        let earlier = self.subscribed_as.iter().filter(|_| verb == RightTo::Read);
-        let mut users = earlier.chain([&self.user]);
+        let former = self.former.iter().filter(|_| verb == RightTo::Read);
+        let mut users = former.chain([&self.user]);
         users.any(|user| user.may(self.interface, verb, vhost, object))
+    }
+
+    /// The same connection with each of the rights in [`Party::subscribed_as`].
+    fn as_subscriber(&self) -> impl Iterator<Item = Party> {
+        self.subscribed_as.iter().map(|user| Party {
+            user: Rc::clone(user),
+            ..self.clone()
+        })
     }
 
     fn is_user_of(&self, other: &Party) -> bool {
@@ -218,8 +228,10 @@ impl RightsJudge {
         let (holder, origin) = (&self.holders[&id], &self.origins[&id]);
         let is_permitted = party.may(RightTo::Read, &holder.vhost, &holder.named);
         if holder.is_exclusive {
+            let is_entitled = is_permitted || origin.role != HolderRole::Ordinary;
             // The HTTP APIs look into any queue that the permission covers.
-            return self.is_owner(party, id) || party.interface.is_http() && is_permitted;
+            return self.is_owner(party, id) && is_entitled
+                || party.interface.is_http() && is_permitted;
         }
         is_permitted
             || sessions::may_share(party, holder)

@@ -1,7 +1,7 @@
 //! Events whose work must be spread over turns. They count effects, and do not ask the account of work.
 
 use broker::id::Durability;
-use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
+use broker::topology::{BindingTargetName, PermissionSpec, QueueSpec, TopologyChange};
 use gateway::frontend::{Protocol, StompDialect};
 use testbed::harness::GatewayHarness;
 
@@ -114,4 +114,36 @@ pub fn evicted_crowd(wire: Wire, row: &Expected) {
     (0..5).for_each(|_| world.read_turn(1));
     assert_eq!((closed(world), world.logged_records()), (300, records));
     assert_eq!(world.closing(scene.bystander.id()), None);
+}
+
+/// A user with hundreds of consumers loses its permissions. They end in several turns.
+pub fn revoked_crowd(wire: Wire, _: &Expected) {
+    // RocketMQ has requests in place of consumers.
+    if wire.0 == Protocol::Rocketmq {
+        return;
+    }
+    let mut scene = Scene::new(wire);
+    let world = &mut scene.world;
+    let crowd = Vec::from_iter((0..600).map(|number| {
+        let mut client = log_in_as(world, wire, (SUBJECT, format!("c{number}").leak()), "/");
+        client.consume(world, SUBJECT);
+        client.id()
+    }));
+    let mut untold = crowd;
+    world.use_sockets();
+    world.change(TopologyChange::SetPermission(PermissionSpec::new(SUBJECT)));
+    let mut turns = 0;
+    while !untold.is_empty() {
+        world.sync();
+        world.read_turn(1);
+        let before = untold.len();
+        untold.retain(|session| world.take(*session).is_empty());
+        assert!(
+            before - untold.len() <= 300,
+            "{before} became {}",
+            untold.len()
+        );
+        turns += 1;
+        assert!(turns < 20, "{} consumers go on", untold.len());
+    }
 }

@@ -27,7 +27,6 @@ pub struct Expected {
 
 /// What happens when the user of a consumer loses the permission to read.
 pub enum Revocation {
-    KeepsConsumer,
     EndsConsumer(&'static str),
     Closes(&'static str),
 }
@@ -63,7 +62,7 @@ const AMQP: Expected = Expected {
     deleted_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is deleted (0/0)",
     disabled_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is disabled (0/0)",
     deleted_vhost: Some("0 connection.close 320 CONNECTION_FORCED - vhost 'v' is deleted (0/0)"),
-    revocation: Revocation::KeepsConsumer,
+    revocation: Revocation::EndsConsumer("1 basic.cancel c"),
     expired_grants: Some("0 connection.close 320 CONNECTION_FORCED - credential expired (0/0)"),
     forced_close: "0 connection.close 320 CONNECTION_FORCED - go away (0/0)",
     alarm: DuringAlarm::Waits {
@@ -82,7 +81,7 @@ const AMQP10: Expected = Expected {
     deleted_user: "close amqp:connection:forced",
     disabled_user: "close amqp:connection:forced",
     deleted_vhost: Some("close amqp:connection:forced"),
-    revocation: Revocation::KeepsConsumer,
+    revocation: Revocation::EndsConsumer("detach"),
     expired_grants: Some("close amqp:unauthorized-access"),
     forced_close: "close amqp:connection:forced",
     alarm: DuringAlarm::UsesCredit("disposition 1..1 accepted"),
@@ -117,7 +116,7 @@ const OPENWIRE: Expected = Expected {
     deleted_user: "",
     disabled_user: "",
     deleted_vhost: None,
-    revocation: Revocation::KeepsConsumer,
+    revocation: Revocation::EndsConsumer("control"),
     expired_grants: Some("ConnectionError SecurityException: credential expired"),
     forced_close: "",
     alarm: DuringAlarm::Waits {
@@ -154,7 +153,7 @@ const ACTIVEMQ_STOMP: Expected = Expected {
     deleted_user: "ERROR: user 'account' is deleted",
     disabled_user: "ERROR: user 'account' is disabled",
     deleted_vhost: None,
-    revocation: Revocation::KeepsConsumer,
+    revocation: Revocation::EndsConsumer("error"),
     expired_grants: Some("ERROR: credential expired"),
     forced_close: "ERROR: go away",
     alarm: DuringAlarm::Waits {
@@ -173,7 +172,7 @@ const RABBITMQ_STOMP: Expected = Expected {
     deleted_user: "ERROR: connection_forced: CONNECTION_FORCED - user 'account' is deleted",
     disabled_user: "ERROR: connection_forced: CONNECTION_FORCED - user 'account' is disabled",
     deleted_vhost: Some("ERROR: connection_forced: CONNECTION_FORCED - vhost 'v' is deleted"),
-    revocation: Revocation::KeepsConsumer,
+    revocation: Revocation::EndsConsumer("error"),
     expired_grants: Some("ERROR: connection_forced: CONNECTION_FORCED - credential expired"),
     forced_close: "ERROR: connection_forced: CONNECTION_FORCED - go away",
     alarm: DuringAlarm::Waits {

@@ -14,19 +14,21 @@ mod tenants;
 use std::thread;
 
 use broker::topology::{NamespaceSpec, TopologyChange, UserSpec};
+use gateway::access::{AskedRight, RightsDecision};
 use gateway::frontend::{Alarms, Protocol, StompDialect};
-use testbed::harness_backend::{BackendPace, HarnessBackend};
+use testbed::harness_backend::{BackendPace, HarnessBackend, TTL_MS};
 
 use expected::{DuringAlarm, Expected, Revocation};
 use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 21] = [
+const EVENTS: [(&str, Play); 23] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
     ("revoked permission", revoked_permission),
+    ("permission that a backend revokes", revoked_by_backend),
     ("expired grants", expired_grants),
     ("operator's disconnect", forced_close),
     ("lost socket", lost_socket),
@@ -44,6 +46,10 @@ const EVENTS: [(&str, Play); 21] = [
     ("stop", stop),
     ("burst to many queues", crowds::burst),
     ("deleted user with many connections", crowds::evicted_crowd),
+    (
+        "revoked permission of many connections",
+        crowds::revoked_crowd,
+    ),
 ];
 
 const HOUR_MS: u64 = 3_600_000;
@@ -112,7 +118,6 @@ fn revoked_permission(wire: Wire, row: &Expected) {
     scene::permit_reading(&mut scene.world, "");
     scene.bystander.produce(&mut scene.world, SUBJECT, "later");
     match row.revocation {
-        Revocation::KeepsConsumer => assert!(scene.seen().contains("later")),
         Revocation::EndsConsumer(notice) => {
             assert_eq!(scene.subject.poll(&mut scene.world), notice)
         }
@@ -122,7 +127,46 @@ fn revoked_permission(wire: Wire, row: &Expected) {
         }
     }
     assert_eq!(scene.world.closing(scene.subject.id()), None);
-    scene.assert_bystander_untouched();
+    scene.assert_leaves_nothing();
+    scene.assert_message_returns();
+}
+
+/// A backend is asked again when its decisions expire. Without an answer, the consumer goes on.
+fn revoked_by_backend(wire: Wire, row: &Expected) {
+    if row.expired_grants.is_none() {
+        return;
+    }
+    let mut scene = Scene::prepared(wire, "/", |world| {
+        let mut backend = HarnessBackend::asked(BackendPace::Late);
+        backend.proves_users = false;
+        world.set_backend(Some(backend));
+    });
+    let mut decide = |decide: fn(&AskedRight) -> RightsDecision| {
+        scene.world.backend().decide = decide;
+        scene.world.backend().asked.take();
+        let mut seen = Vec::new();
+        for _ in 0..=TTL_MS / 1_000 {
+            scene.bystander.keep_alive(&mut scene.world);
+            seen.push(without_noise(&scene.subject.keep_alive(&mut scene.world)));
+            scene.world.advance_time(1_000);
+            seen.push(scene.seen());
+        }
+        (seen.concat(), scene.world.backend().asked.take().len())
+    };
+    let (seen, questions) = decide(|_| RightsDecision::allow(TTL_MS));
+    assert!(
+        seen.is_empty() && (1..=4).contains(&questions),
+        "{seen} {questions}"
+    );
+    assert_eq!(decide(|_| RightsDecision::FAILED).0, "");
+    let (seen, _) = decide(|right| match right {
+        AskedRight::Vhost => RightsDecision::allow(TTL_MS),
+        _ => RightsDecision::deny(TTL_MS),
+    });
+    let (Revocation::EndsConsumer(notice) | Revocation::Closes(notice)) = row.revocation;
+    assert_eq!(seen, notice);
+    scene.assert_leaves_nothing();
+    scene.assert_message_returns();
 }
 
 /// A token expires by the system's clock, so a skip counts for it.

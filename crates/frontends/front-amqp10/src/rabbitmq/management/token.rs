@@ -7,7 +7,6 @@ use gateway::access::{BACKEND_SILENT, Denied, Login, User};
 use super::response::{ManagementResult, ManagementStep};
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
-use crate::session::Amqp10Session;
 
 pub(super) fn renew(token: &[u8], scope: &mut Amqp10Scope<'_, '_>) -> ManagementResult {
     let client = &mut *scope.client;
@@ -40,7 +39,7 @@ pub(crate) fn use_login(result: Result<User, Denied>, scope: &mut Amqp10Scope<'_
         all.all(|rights| scope.cx.renew(client.session, rights, user.clone()))
     });
     match is_renewed {
-        true => scope.client.has_renewed_token = true,
+        true => scope.client.needs_review = true,
         false => drop(refuse("credential update was refused".into(), scope)),
     }
 }
@@ -54,7 +53,7 @@ fn confirm(scope: &mut Amqp10Scope<'_, '_>) -> ManagementResult {
         let text = format!("access to vhost '{vhost}' refused for user '{user}'");
         return refuse(text, scope);
     }
-    scope.client.has_renewed_token = true;
+    scope.client.needs_review = true;
     Ok(ManagementStep::no_content())
 }
 
@@ -62,18 +61,4 @@ fn refuse(text: String, scope: &mut Amqp10Scope<'_, '_>) -> ManagementResult {
     let error = Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, text);
     scope.client.fail(error.clone());
     Err(error.into())
-}
-
-/// Ends the links from queues that the user may no longer read. Senders are checked with each message.
-pub(crate) fn detach_unauthorized(session: &mut Amqp10Session, scope: &mut Amqp10Scope<'_, '_>) {
-    let refused = session.outgoing.iter().filter_map(|(handle, link)| {
-        let permit = scope
-            .client
-            .rights
-            .permit_consumer(link.consumer.as_ref()?.queue, scope.cx);
-        Some((*handle, permit.err()?))
-    });
-    for (handle, forbidden) in Vec::from_iter(refused) {
-        session.fail_link(handle, &forbidden.into(), scope);
-    }
 }
