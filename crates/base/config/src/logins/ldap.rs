@@ -35,7 +35,7 @@ section! {
         /// The server tries the directories at these URLs in order.
         #[serde(with = "list")]
         servers: Vec<AsWritten<LdapServer>>;
-        /// Connections to an `ldap://` URL begin with StartTLS.
+        /// Connections to an `ldap://` URL begin with StartTLS. They always do if another URL has `ldaps://`.
         start_tls: bool;
         /// The pool has at most this many connections.
         connections: usize = 16, range(1..=CONNECTIONS_MAX as u64);
@@ -191,6 +191,11 @@ impl<'de, T: FromStr<Err = String>> Deserialize<'de> for AsWritten<T> {
 }
 
 impl LdapConfig {
+    /// Whether the connections are encrypted. That holds for all servers, or for none.
+    pub fn has_tls(&self) -> bool {
+        self.start_tls || self.servers.iter().any(|it| it.has_tls)
+    }
+
     pub(super) fn is_configured(&self) -> bool {
         *self != LdapConfig::default()
     }
@@ -253,11 +258,10 @@ impl LdapConfig {
             (dn, password) => dn.is_none() && password.is_none(),
         };
         let has_source = self.group_base.is_some() || self.role_attribute.is_some();
-        let has_tls = self.start_tls || self.servers.iter().any(|it| it.has_tls);
         #[rustfmt::skip]
         let rules = [
             (!self.servers.is_empty(), "servers must name a server"),
-            (has_tls || self.tls == LoginTlsConfig::default(), "tls needs ldaps:// or start_tls"),
+            (self.has_tls() || self.tls == LoginTlsConfig::default(), "tls needs ldaps:// or start_tls"),
             (self.user_base.is_some() || self.first_bind().is_some(), "user_base or user_dn must be set"),
             (is_whole(&self.search_dn, &self.search_password), "search_dn and search_password must both have a value"),
             (is_whole(&self.query_dn, &self.query_password), "query_dn and query_password must both have a value"),

@@ -1,7 +1,9 @@
 //! Dials a broker for one client, and finds out whether it may serve that client.
 //!
-//! Invariant: a client that needs credentials reaches only a broker that checks them. Troika does so because of the
-//! introduction. Any other broker proves it by refusing the introduction, which has none.
+//! Invariants:
+//! - A client that needs credentials reaches only a broker that checks them. Troika does so because of the
+//!   introduction. Any other broker proves it by refusing the introduction, which has none.
+//! - What a client has encrypted never leaves this machine in clear text.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -90,18 +92,13 @@ async fn greet(
         let answer = answer.await?;
         Ok::<_, String>((socket, answer))
     };
-    // What a client has encrypted stays so on the network, unless the broker has no TLS.
-    let is_near = address
-        .parse()
-        .is_ok_and(|at: SocketAddr| at.ip().is_loopback());
-    let mut is_tls = proxy.dialler.needs_tls() || client.is_encrypted && !is_near;
-    let (mut socket, answer) = match introduce(None, is_tls).await {
-        Err(_) if client.is_encrypted && !proxy.dialler.needs_tls() => {
-            is_tls = !is_tls;
-            introduce(None, is_tls).await?
-        }
-        first => first?,
-    };
+    let (is_tls, (mut socket, answer)) = with_encryption(
+        address,
+        client.is_encrypted,
+        proxy.dialler.needs_tls(),
+        |is_tls| introduce(None, is_tls),
+    )
+    .await?;
     let answer = answer.command();
     let checks_credentials = match answer.response_code() {
         Some(ResponseCode::Success) => {
@@ -148,6 +145,27 @@ async fn greet(
         },
         true,
     ))
+}
+
+/// Makes the first connection to a broker, and returns whether it has TLS. `attempt` is told whether to use TLS.
+async fn with_encryption<T, F: Future<Output = Result<T, String>>>(
+    address: &str,
+    is_encrypted: bool,
+    needs_tls: bool,
+    attempt: impl Fn(bool) -> F,
+) -> Result<(bool, T), String> {
+    let is_near = address
+        .parse()
+        .is_ok_and(|at: SocketAddr| at.ip().is_loopback());
+    if !needs_tls && (is_near || !is_encrypted) {
+        match attempt(false).await {
+            // A broker on this machine may demand TLS.
+            Err(_) if is_encrypted => {}
+            plain => return plain.map(|it| (false, it)),
+        }
+    }
+    let encrypted = attempt(true).await.map(|it| (true, it));
+    encrypted.map_err(|why| format!("no connection with TLS: {why}"))
 }
 
 /// Shows a broker the inner credentials, so that it believes the client's address. Without that, it still serves.
@@ -217,4 +235,34 @@ async fn exchange(
         answer.as_mut().poll(cx)
     });
     exchanged.await.map_err(|refusal| refusal.message)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::future::ready;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_failure_with_tls_is_never_followed_by_clear_text() {
+        for (address, is_encrypted, needs_tls, expected) in [
+            ("192.0.2.1:1", true, false, &[true][..]),
+            ("broker:1", true, false, &[true]),
+            ("192.0.2.1:1", false, false, &[false]),
+            ("127.0.0.1:1", true, false, &[false, true]),
+            ("127.0.0.1:1", false, true, &[true]),
+        ] {
+            let attempts = RefCell::new(Vec::new());
+            let fail = |is_tls| {
+                attempts.borrow_mut().push(is_tls);
+                ready(Err::<(), _>(String::new()))
+            };
+            let dial = pin!(with_encryption(address, is_encrypted, needs_tls, fail));
+            let outcome = dial.poll(&mut Context::from_waker(Waker::noop()));
+            assert!(matches!(outcome, Poll::Ready(Err(_))));
+            assert_eq!(*attempts.borrow(), expected, "{address}");
+        }
+    }
 }

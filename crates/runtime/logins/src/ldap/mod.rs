@@ -55,8 +55,10 @@ pub(crate) fn open(
     config: &LdapConfig,
     setup: &BackendSetup,
 ) -> Result<Arc<dyn LoginBackend>, String> {
-    let has_tls = config.start_tls || config.servers.iter().any(|server| server.has_tls);
-    let tls = has_tls.then(|| setup.tls(&config.tls)).transpose()?;
+    let tls = config
+        .has_tls()
+        .then(|| setup.tls(&config.tls))
+        .transpose()?;
     Ok(Arc::new(LdapBackend::new(config, tls)))
 }
 
@@ -72,7 +74,8 @@ impl LdapBackend {
         let transport = DirectoryTransport {
             tls,
             server_name: config.tls.server_name.clone(),
-            start_tls: config.start_tls,
+            // The failure of a server with TLS must not send passwords to another in clear text.
+            start_tls: config.has_tls(),
             timeout: Duration::from_millis(config.timeout_ms),
         };
         let servers = config.servers.iter();

@@ -353,6 +353,16 @@ async fn no_password_is_sent_if_start_tls_is_refused() {
         server.requests.lock().unwrap()[..],
         [LdapOp::ExtendedRequest(_)]
     ));
+    // A list with an encrypted server demands it, too. Nothing can listen at port 0.
+    let servers = format!("servers = ['ldaps://127.0.0.1:0', '{}']", server.url);
+    let text = format!("[logins.ldap]\n{servers}\ntimeout_ms = 60000\n{BY_PATTERN}");
+    let config = ServerConfig::parse("troika.toml".as_ref(), &text, [], []).unwrap();
+    let mixed = LdapBackend::new(&config.logins.ldap, None);
+    assert!(log_in(&mixed, "ann", "a").await.is_err());
+    assert!(matches!(
+        server.requests.lock().unwrap()[..],
+        [LdapOp::ExtendedRequest(_), LdapOp::ExtendedRequest(_)]
+    ));
 }
 
 #[tokio::test]
