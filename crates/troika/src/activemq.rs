@@ -12,6 +12,7 @@ use clap::{Args, ValueEnum};
 use cli::local_config;
 use config::foreign::KeyOutcome;
 use config::foreign::activemq::{self, XmlSurroundings};
+use config::used_settings::UsedSettings;
 use config::{ConfigOrigin, ConfigOverride, ServerConfig};
 use rustix::process::{Pid, Signal, kill_process};
 use server::nodes::shared_store::{self, StoreHolder};
@@ -45,6 +46,8 @@ pub struct ActivemqOptions {
     file: Option<String>,
     #[command(flatten)]
     trust: serve::TrustOption,
+    #[command(flatten)]
+    forget: serve::ForgetOption,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -70,7 +73,7 @@ impl ActivemqOptions {
 
 pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
     let trust = options.trust.networks.as_deref();
-    let (file, config) = match load_in_image(options)? {
+    let (file, mut config) = match load_in_image(options)? {
         Some(config) => (config.foreign.activemq_file.clone(), Ok(config)),
         None => {
             let file = match (
@@ -88,6 +91,9 @@ pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
             (Some(file), config)
         }
     };
+    if let Ok(config) = &mut config {
+        config.forgets_settings = options.forget.forget_settings;
+    }
     let broker = BrokerInstance {
         file: file.as_deref(),
         config: config.as_ref().ok(),
@@ -128,6 +134,8 @@ pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
         ActivemqTask::Stop => stop(meant()?)?,
         ActivemqTask::Restart => {
             let config = valid()?;
+            // A broker that could not start again keeps running.
+            UsedSettings::check(config).map_err(|it| it.to_string())?;
             stop(meant()?)?;
             start(&broker, config, trust)?;
         }
@@ -243,6 +251,8 @@ fn start(
         say!("the broker is already running as process {process}");
         return Ok(());
     }
+    // The log may create the data directory.
+    config.check_other_data().map_err(|it| it.to_string())?;
     for key in &config.foreign.keys {
         if let KeyOutcome::Omitted(_) | KeyOutcome::Changed(_) = key.outcome {
             complain_plainly(&key.to_string());
@@ -258,10 +268,11 @@ fn start(
         .join("troika.log");
     let words = ["activemq".into(), "console".into()].into_iter();
     let trust = trust.map(|it| format!("--trust={it}").into());
+    let forget = config.forgets_settings.then(|| "--forget-settings".into());
     let store = config.foreign.activemq_store.as_ref();
     let unmoved = store.and_then(|store| store.unmoved(data_dir));
     let process = detach(
-        words.chain(file.map(Into::into)).chain(trust),
+        words.chain(file.map(Into::into)).chain(trust).chain(forget),
         data_dir,
         &log,
     )?;

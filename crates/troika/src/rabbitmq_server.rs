@@ -61,12 +61,15 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
         env::set_current_dir(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         config = load()?;
     }
+    // The log of a detached server may create the data directory.
+    config.check_other_data().map_err(|it| it.to_string())?;
     let uses_cookie = config
         .cluster_section()
         .is_some_and(|it| it.secret_file == node.cookie_file());
     if uses_cookie && node.create_cookie() {
         config = load()?;
     }
+    config.forgets_settings = options.serve.forget.forget_settings;
     if options.detached {
         return start_detached(&node, &config);
     }

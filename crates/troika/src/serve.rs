@@ -27,6 +27,8 @@ pub struct ServeOptions {
     /// Wait with closed ports while another server uses the data directory, then take over
     #[arg(long)]
     standby: bool,
+    #[command(flatten)]
+    pub forget: ForgetOption,
     /// The nodes of the cluster, separated by commas: HOST or HOST:PORT [default port: 25672]
     #[arg(long, value_name = "NAMES")]
     cluster_nodes: Option<String>,
@@ -58,6 +60,13 @@ pub struct TrustOption {
     /// private [default: TROIKA_TRUST]
     #[arg(long = "trust", value_name = "NETWORKS")]
     pub networks: Option<String>,
+}
+
+#[derive(Args, Default, Clone, Copy)]
+pub struct ForgetOption {
+    /// Start although settings of the last start are missing; their users are deleted, and the defaults apply
+    #[arg(long)]
+    pub forget_settings: bool,
 }
 
 impl ServeOptions {
@@ -132,12 +141,13 @@ pub fn with_implied_command(mut words: Vec<OsString>) -> Vec<OsString> {
 
 /// Runs the server until it is stopped.
 pub fn serve(flags: &ServeOptions) -> Result<(), String> {
-    let config = ServerConfig::load(
+    let mut config = ServerConfig::load(
         flags.config.as_deref(),
         cli::local_config::environment(),
         flags.overrides()?,
     )
     .map_err(|error| error.to_string())?;
+    config.forgets_settings = flags.forget.forget_settings;
     serve_configured(&config)
 }
 
@@ -161,6 +171,7 @@ pub fn serve_with_log(
     log: Arc<ServerLog>,
     announce: AnnounceReady<'_>,
 ) -> Result<(), String> {
+    config.check_other_data().map_err(|it| it.to_string())?;
     let _mark = activemq::mark_in_image(config);
     logging::start(&config.log, &log);
     let config = &mut config.clone();

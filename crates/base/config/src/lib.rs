@@ -30,6 +30,7 @@ mod limits;
 mod listeners;
 pub mod logins;
 mod mistake;
+mod other_data;
 pub mod password;
 mod password_rule;
 pub mod plain_acl;
@@ -46,6 +47,7 @@ pub mod text_file;
 mod timeline;
 mod tls;
 pub mod trust;
+pub mod used_settings;
 mod user;
 mod vhost;
 
@@ -97,6 +99,7 @@ use foreign::rocketmq::RocketmqLaunch;
 use image::ContainerImage;
 use keys::{check_keys, plain_value, set};
 use mistake::without_value;
+use other_data::{OtherBroker, OtherData};
 use shared_store::XmlLaunch;
 use trust::{TRUST_KEY, TRUST_VARIABLE, TrustSources, TrustedNetwork};
 
@@ -111,6 +114,8 @@ section! {
         /// The server waits with closed ports while another one uses `data_dir`, and then
         /// [takes over](../operate/deploy.md#a-standby).
         standby: bool;
+        /// The server creates its data directory even [beside the data of another broker](../operate/deploy.md#beside-the-data-of-another-broker).
+        start_empty: bool;
         /// This many threads read and write the sockets of clients, and run their TLS.
         io_threads: Option<usize>, range(0..=64), unset("0 on up to 2 cores, else half the cores, at most 8");
         /// `None` for a single node.
@@ -166,6 +171,8 @@ section! {
         kept_cookie: Option<SecretKey>;
         /// The section `[cluster]` of a single node that can join another, or be joined.
         joinable: Option<ClusterConfig>;
+        /// The option `--forget-settings`: see [`used_settings`].
+        forgets_settings: bool;
     }
 }
 
@@ -177,6 +184,10 @@ pub struct ForeignSettings {
     pub activemq_file: Option<PathBuf>,
     /// The same for `rocketmq.file`.
     pub rocketmq_file: Option<PathBuf>,
+    /// The first of RabbitMQ's files that was read.
+    rabbitmq_file: Option<PathBuf>,
+    /// The data of the brokers whose place this server takes.
+    other_data: Vec<OtherData>,
     /// `None` unless the data directory is in a store of ActiveMQ.
     pub activemq_store: Option<SharedStore>,
     /// The store that `activemq_file` names, whether or not the server uses it.
@@ -191,7 +202,7 @@ pub struct ForeignSettings {
     begins_like_apache: bool,
     /// See [`ServerConfig::checks_relaxed_by_file`].
     relaxed_checks: Vec<&'static str>,
-    /// The image starts beside another broker's data, and reports it.
+    /// The image chooses the ports and the data directory by itself.
     is_in_image: bool,
 }
 
@@ -329,6 +340,7 @@ impl ForeignSettings {
         self.keys.extend(found.keys);
         self.bound.extend(found.bound);
         self.store_folders.extend(found.store_folders);
+        self.rabbitmq_file = self.rabbitmq_file.take().or(found.rabbitmq_file);
         let settings = found.settings.into_iter();
         self.places
             .extend(settings.map(|(key, _, place)| (key, place)));
@@ -489,6 +501,12 @@ impl ServerConfig {
             None => translation,
         };
         let node_variables = [&environment[..], &translation.node_variables].concat();
+        if node.is_some() && image.is_none() {
+            let folder = RabbitmqNode::database_folder(&environment, &translation.store_folders);
+            let found = OtherBroker::Rabbitmq.data_in(&folder);
+            warnings.extend(found.iter().map(ToString::to_string));
+            foreign.other_data.extend(found);
+        }
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
         if let Some(image) = &mut image {
@@ -551,6 +569,7 @@ impl ServerConfig {
         if let Some(data) = &image {
             let notices = data.loss.iter().chain(&data.unused);
             config.warnings.extend(notices.cloned());
+            config.foreign.other_data.clone_from(&data.other_data);
         }
         config.image = image;
         if let Some(user) = named_user {

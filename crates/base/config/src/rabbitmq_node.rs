@@ -207,6 +207,23 @@ impl RabbitmqNode {
         Some(PathBuf::from(RABBITMQ_SETTINGS)).filter(|folder| folder.is_dir())
     }
 
+    /// Where RabbitMQ would keep its data. `of_file` has the folders that `rabbitmq-env.conf` names.
+    pub(super) fn database_folder(
+        environment: &[(String, String)],
+        of_file: &[(&str, PathBuf)],
+    ) -> PathBuf {
+        let named = |name: &str| {
+            let set = environment
+                .iter()
+                .find(|it| it.0 == name && !it.1.is_empty());
+            let written = || Some(of_file.iter().find(|it| it.0 == name)?.1.clone());
+            set.map(|(_, folder)| PathBuf::from(folder))
+                .or_else(written)
+        };
+        let folder = named("RABBITMQ_MNESIA_DIR").or_else(|| named("RABBITMQ_MNESIA_BASE"));
+        folder.unwrap_or_else(|| Path::new(RABBITMQ_HOME).join("mnesia"))
+    }
+
     /// Adds to a configuration what it does not set itself, and returns warnings. A container has its ports to
     /// itself.
     pub(super) fn fill(

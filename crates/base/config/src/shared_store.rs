@@ -13,20 +13,11 @@ use toml::{Table, Value};
 
 use crate::foreign::KeyOutcome::{self, Changed, WithoutEffect};
 use crate::foreign::activemq::{self, XmlStore, XmlSurroundings};
+use crate::other_data::OtherBroker;
 use crate::{ConfigOverride, DataDir, ForeignSettings, ImageData};
 
 /// In the store, and in ActiveMQ's data folder.
 pub(crate) const OWN_FOLDER: &str = "troika";
-/// ActiveMQ's stores have a file or folder whose name begins like one of these.
-const ACTIVEMQ_FILES: [&str; 7] = [
-    "db.data",
-    "db-",
-    "txStore",
-    "queue#",
-    "dirty.index",
-    "journal",
-    "kr-store",
-];
 
 /// The store of ActiveMQ that has the data directory. A server waits as a slave while another one uses it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -167,12 +158,11 @@ impl SharedStore {
 
     /// What the operator must know before the start.
     fn warnings(&self, data_dir: &Path) -> Vec<String> {
-        let (folder, used) = (self.folder.display(), data_dir.display());
+        let used = data_dir.display();
         let mut lines = Vec::new();
-        if has_activemq_data(&self.folder) {
+        if let Some(other) = OtherBroker::Activemq.data_in(&self.folder) {
             lines.push(format!(
-                "{folder} has ActiveMQ's data, which Troika neither reads nor changes; `troika migrate` takes the \
-                 messages from a running ActiveMQ. Troika's data is in {used}: keep that if you remove the rest"
+                "{other}. Troika's data is in {used}: keep that if you remove the rest"
             ));
         }
         if let Ok(target) = data_dir.read_link() {
@@ -195,16 +185,6 @@ impl SharedStore {
 fn is_in_use(data_dir: &Path) -> bool {
     let lock = File::open(data_dir.join("lock"));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
-}
-
-fn has_activemq_data(folder: &Path) -> bool {
-    let mut entries = folder.read_dir().into_iter().flatten().flatten();
-    entries.any(|entry| {
-        let name = entry.file_name();
-        ACTIVEMQ_FILES
-            .iter()
-            .any(|it| name.to_string_lossy().starts_with(it))
-    })
 }
 
 fn can_create(dir: &Path) -> bool {
@@ -268,7 +248,7 @@ fn choose(named: &XmlStore, former: &Path, launch: XmlLaunch) -> Result<PathBuf,
         XmlLaunch::Config | XmlLaunch::Key if named.is_guessed => {
             "the file is in no folder of ActiveMQ"
         }
-        XmlLaunch::Key if has_activemq_data(&folder) => {
+        XmlLaunch::Key if OtherBroker::Activemq.data_in(&folder).is_some() => {
             "the store is left to ActiveMQ, whose data it has"
         }
         _ if SharedStore::has_data(former) && !former.is_symlink() && !can_create(&folder) => {
@@ -323,6 +303,8 @@ impl ForeignSettings {
                     fails_if_locked: named.fails_if_locked,
                 };
                 warnings = store.warnings(&data_dir);
+                let other = OtherBroker::Activemq.data_in(&store.folder);
+                self.other_data.extend(other);
                 self.activemq_store = Some(store);
                 Some(data_dir)
             }

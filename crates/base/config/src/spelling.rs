@@ -1,7 +1,34 @@
-//! Finds the key that was meant.
+//! Finds the key that was meant, and tells whether an unknown one may concern security.
 
 /// Minimum similarity of a suggestion to the unknown key, from 0 to 1.
 const SIMILARITY_MIN: f64 = 0.6;
+
+/// A name with one of these parts may be about access or encryption.
+const SAFEGUARD_PARTS: &str = "acl anonym auth blacklist cert cipher credential crypt login loopback passw permission \
+    secret secur ssl tls trust userid verif whitelist";
+
+/// Whether an operator may rely on a setting of this name for security. An unknown one stops the start.
+pub(crate) fn may_be_safeguard(name: &str) -> bool {
+    let name = plain(name);
+    SAFEGUARD_PARTS
+        .split_whitespace()
+        .any(|part| name.contains(part))
+}
+
+/// A name without case, dashes and underscores. RocketMQ's fastjson compares names in this form.
+pub(crate) fn plain(name: &str) -> String {
+    name.replace(['-', '_'], "").to_lowercase()
+}
+
+/// The known name from which this unknown one differs by one typing mistake, or by its case.
+pub(crate) fn mistyped<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
+    let is_near = |other: &&str| {
+        name.len().abs_diff(other.len()) <= 1
+            && strsim::osa_distance(&name.to_lowercase(), &other.to_lowercase()) <= 1
+    };
+    let found = known.iter().copied().find(is_near);
+    found.filter(|_| !known.contains(&name))
+}
 
 /// The known key that is most like this one, if one is similar. The work does not grow with the length
 /// of `key`.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use std::{panic, thread};
 
-use config::earlier_dialect;
+use config::{earlier_dialect, used_settings};
 use engine::copy_marks::{BACKUP_UNFINISHED, MANIFEST};
 use store::{BackupFile, BackupFileReader, DataDirLock, Disk, FileDisk, ReadOnlyDisk, StoreError};
 use terminal::say::complain;
@@ -171,6 +171,13 @@ impl Backup<'_> {
             output.begin_file(earlier_dialect::MARK, 0)?;
             sums.insert(earlier_dialect::MARK.to_owned(), FileSum::default());
         }
+        if let Some(record) = settings_record(data_dir)? {
+            output.begin_file(used_settings::FILE, record.len() as u64)?;
+            output.write(&record)?;
+            sums.entry(used_settings::FILE.into())
+                .or_default()
+                .add(&record);
+        }
         let Some((node, files)) = held.files.split_last() else {
             return Ok(sums);
         };
@@ -284,7 +291,11 @@ impl Backup<'_> {
             }
             Ok((file.name, sum))
         };
-        let files = store::unused_files(&disk).map_err(store_error(target))?;
+        let mut files = store::unused_files(&disk).map_err(store_error(target))?;
+        files.extend(settings_record(target)?.map(|record| BackupFile {
+            name: used_settings::FILE.into(),
+            bytes: record.len() as u64,
+        }));
         let sums = files.into_iter().map(&mut sum_of).chain(mark.map(Ok));
         sums.collect::<Result<_, _>>().map_err(store_error(target))
     }
@@ -354,6 +365,15 @@ fn claim(target: &Path) -> Result<(FileDisk, Arc<dyn DataDirLock>), BackupError>
     let cleared = cleared.and_then(|()| remove_entries(target, is_written));
     cleared.map_err(io_error(target))?;
     Ok((disk, lock))
+}
+
+/// The record of the settings with which the data has run. A backup has it, so that a restored server needs them, too.
+pub(super) fn settings_record(data_dir: &Path) -> Result<Option<Vec<u8>>, BackupError> {
+    let path = data_dir.join(used_settings::FILE);
+    match fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(io_error(&path)),
+    }
 }
 
 /// Whether a backup writes a file or folder of this name, apart from its mark.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use std::{fs, io};
 
-use config::earlier_dialect;
+use config::{earlier_dialect, used_settings};
 use engine::copy_marks::{RESTORE_COPYING, RESTORE_DRAFT, RESTORE_INSTALLING, RESTORE_REPLACING};
 use store::{Disk, FileDisk, LockedDisk, is_backup_file, member};
 
@@ -167,6 +167,8 @@ fn set_aside(disk: &dyn Disk, data_dir: &Path) -> io::Result<()> {
         "lock",
         member::FILE,
         earlier_dialect::MARK,
+        // A backup of 0.6.0 has none to replace it.
+        used_settings::FILE,
         RESTORE_REPLACING,
     ];
     names.retain(|name| !staying.contains(&&**name));

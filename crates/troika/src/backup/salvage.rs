@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use config::earlier_dialect;
+use config::{earlier_dialect, used_settings};
 use engine::damage_report::DamageReport;
 use engine::offline::RepairSubject;
 use store::{BackupFile, BackupFileReader, Disk, FileDisk, ReadOnlyDisk, ReadableDisk, StoreError};
@@ -155,6 +155,11 @@ fn copy_readable(
 ) -> Result<BTreeMap<String, FileSum>, BackupError> {
     if earlier_dialect::comes_from_it(from) {
         writer.begin_file(earlier_dialect::MARK, 0)?;
+    }
+    // A salvage leaves out what it cannot read.
+    if let Ok(Some(record)) = super::create::settings_record(from) {
+        writer.begin_file(used_settings::FILE, record.len() as u64)?;
+        writer.write(&record)?;
     }
     let (disk, mut sums) = (
         ReadableDisk::new(Arc::new(ReadOnlyDisk::new(from))),

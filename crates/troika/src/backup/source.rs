@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use config::earlier_dialect;
+use config::{earlier_dialect, used_settings};
 use engine::EngineError;
 use engine::copy_marks::{self, MANIFEST, RESTORE_DRAFT, SIZE};
 use engine::offline::OfflineDataDir;
@@ -262,7 +262,9 @@ fn read_directory(
         Some(manifest) => manifest.files.keys().cloned().collect(),
         None => {
             let files = store::unused_files(&disk).map_err(store_error(dir))?;
-            files.into_iter().map(|file| file.name).collect()
+            let record = Some(used_settings::FILE).filter(|name| dir.join(name).exists());
+            let names = files.into_iter().map(|file| file.name);
+            record.map(String::from).into_iter().chain(names).collect()
         }
     };
     let mut files = Vec::new();

@@ -24,7 +24,7 @@ use rustix::process::{Signal, kill_process};
 use terminal::say::{print, say};
 
 use crate::running::{self, RunningMark};
-use crate::serve::ServeOptions;
+use crate::serve::{ForgetOption, ServeOptions};
 pub use proxy_command::{MqproxyOptions, run as run_proxy};
 
 const CONTROLLER_COMMAND: &str = "mqcontroller";
@@ -91,6 +91,8 @@ pub struct MqcontrollerOptions {
     /// RocketMQ's configuration file
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     file: Option<PathBuf>,
+    #[command(flatten)]
+    forget: ForgetOption,
 }
 
 #[derive(Args)]
@@ -244,6 +246,7 @@ pub fn controller(options: MqcontrollerOptions) -> Result<(), String> {
         serve: ServeOptions::default(),
     };
     let mut config = script.load(script.launch(RocketmqPart::NameServer), [port])?;
+    config.forgets_settings = options.forget.forget_settings;
     let _mark = RunningMark::set(&marks(CONTROLLER_COMMAND)).inspect_err(|error| {
         config
             .warnings
@@ -290,8 +293,10 @@ impl MqScriptOptions {
             self.serve.config.as_deref(),
             cli::local_config::environment(),
         );
-        ServerConfig::load_as_rocketmq(launch, file, environment, flags)
-            .map_err(|error| error.to_string())
+        let mut config = ServerConfig::load_as_rocketmq(launch, file, environment, flags)
+            .map_err(|error| error.to_string())?;
+        config.forgets_settings = self.serve.forget.forget_settings;
+        Ok(config)
     }
 
     fn run(&self, part: RocketmqPart, mut config: ServerConfig) -> Result<(), String> {
@@ -299,6 +304,8 @@ impl MqScriptOptions {
             print(format_args!("{}", rocketmq::properties(&config, part)));
             return Ok(());
         }
+        // A refused broker must not claim the store.
+        config.check_other_data().map_err(|it| it.to_string())?;
         if rocketmq::claim_store(&config) {
             let again = config.read_again().map_err(|error| error.to_string())?;
             config.data_dir = again.data_dir;

@@ -195,7 +195,11 @@ fn serve_waits_too_unless_the_locker_fails_and_activemqs_files_stay() {
         fs::write(store.path().join(name), "theirs").unwrap();
     }
     let [b, c] = [(); 2].map(|()| PairInstallation::new(&kahadb(store.path())));
-    b.says("start", "has ActiveMQ's data");
+    let (code, text) = outcome(b.script("start").env("TROIKA__START_EMPTY", "true"));
+    assert!(
+        code == Some(0) && text.contains("has ActiveMQ's data"),
+        "{text}"
+    );
     let mut serve = Command::new(PROGRAM);
     serve
         .current_dir(&c.dir)

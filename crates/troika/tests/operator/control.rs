@@ -448,7 +448,7 @@ fn virtual_hosts_are_created_limited_and_deleted() {
     server.process.kill();
 
     // The configuration no longer names them: they stay, with their queues.
-    std::fs::remove_file(dir.join("troika.toml")).unwrap();
+    std::fs::write(dir.join("troika.toml"), "").unwrap();
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     done(dir, "vhost delete jms");

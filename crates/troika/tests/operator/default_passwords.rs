@@ -98,7 +98,7 @@ fn stored_and_imported_users_allow_a_start_for_other_machines() {
     let mut server = OperatorServer::start(dir.path(), "imported", &open);
     server.ready();
     server.process.end();
-    fs::remove_file(dir.path().join("troika.toml")).unwrap();
+    fs::write(dir.path().join("troika.toml"), "").unwrap();
     let mut server = OperatorServer::start(dir.path(), "stored", &open);
     server.ready();
     troika(dir.path(), "user delete app");

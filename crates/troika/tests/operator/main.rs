@@ -89,6 +89,7 @@ mod rocketmq_layouts;
 mod rocketmq_metrics;
 mod rocketmq_operation;
 mod routes;
+mod safe_start;
 mod scheduled;
 mod second_site;
 mod served;

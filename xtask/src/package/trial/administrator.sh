@@ -75,6 +75,11 @@ if ! is_emulated; then
     test -z "$(find /var/lib/troika ! -user troika)"
 fi
 
+# The service troika does not read RabbitMQ's files. It starts on their data once its own file has changed.
+must_fail troika serve --config /etc/troika/troika.toml
+rm -r /etc/rabbitmq
+sed --in-place '1i log.level = "info"' /etc/troika/troika.toml
+
 # A package with the files of RabbitMQ's gets the name, and gives it back.
 mkdir -p theirs/DEBIAN theirs/lib/systemd/system theirs/usr/lib/rabbitmq/lib theirs/etc/init.d theirs/usr/sbin
 printf 'Package: theirs\nVersion: 1\nArchitecture: all\nMaintainer: a\nDescription: a\n' > theirs/DEBIAN/control

@@ -6,6 +6,7 @@ services:
   mq:
     image: troika:0.6.0
     command: /app/run.sh
-    environment: {TROIKA_TRUST: private, ACTIVEMQ_ADMIN_LOGIN: ops, ACTIVEMQ_ADMIN_PASSWORD: sesame}
+    environment:
+      {TROIKA_TRUST: private, TROIKA__START_EMPTY: "true", ACTIVEMQ_ADMIN_LOGIN: ops, ACTIVEMQ_ADMIN_PASSWORD: sesame}
     ports: ["61613:61613"]
     volumes: ["./data:/data/activemq", "./log:/var/log/activemq"]

@@ -13,7 +13,11 @@ services:
     image: troika:0.6.0
     hostname: mq
     command: bash -c "rabbitmq-plugins enable --offline rabbitmq_management && rabbitmq-server"
-    environment: {RABBITMQ_DEFAULT_USER: app, RABBITMQ_DEFAULT_PASS: sesame, RABBITMQ_DEFAULT_VHOST: shop}
+    environment:
+      RABBITMQ_DEFAULT_USER: app
+      RABBITMQ_DEFAULT_PASS: sesame
+      RABBITMQ_DEFAULT_VHOST: shop
+      TROIKA__START_EMPTY: "true"
     ports: ["5673:5672"]
     volumes: ["./data:/var/lib/rabbitmq"]
     healthcheck: {test: rabbitmq-diagnostics -q ping && nc -z localhost 5672}

@@ -11,5 +11,5 @@ services:
     volumes: ["./logs:/opt/logs", "./store:/opt/store"]
   broker:
     image: troika:0.6.0
-    environment: [TROIKA_TRUST=private]
+    environment: [TROIKA_TRUST=private, TROIKA__START_EMPTY=true]
     volumes: ["./logs:/opt/logs", "./store:/opt/store", "./broker.conf:/etc/rocketmq/broker.conf"]

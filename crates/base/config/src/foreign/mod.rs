@@ -46,10 +46,12 @@ pub struct TranslatedSettings {
     pub(crate) vhosts: Vec<Table>,
     /// The file restricts these listeners to an address that no setting has. Trust does not open them.
     pub(crate) bound: Vec<crate::ListenerName>,
-    /// For the image: the folders that keys or variables name for data, each with that name.
+    /// The folders that keys or variables name for data, each with that name.
     pub(crate) store_folders: Vec<(&'static str, PathBuf)>,
     /// For `cluster.discovery`: what RabbitMQ's files say about the node's name and cookie, as variables.
     pub(crate) node_variables: Vec<(String, String)>,
+    /// The first of RabbitMQ's files that was read.
+    pub(crate) rabbitmq_file: Option<PathBuf>,
     /// The store that an `activemq.xml` names.
     pub(crate) activemq_store: Option<activemq::XmlStore>,
     pub keys: Vec<TranslatedKey>,

@@ -9,9 +9,10 @@
 
 use std::path::{Path, PathBuf};
 
+use super::ImageData;
 use super::mounts::{MountKind, MountTable};
-use super::{ImageData, originals};
 use crate::SharedStore;
+use crate::other_data::OtherData;
 
 /// The folders of the other images that a volume may contain without being mounted there.
 const INNER_FOLDERS: [&str; 3] = [
@@ -104,11 +105,12 @@ impl DataPlaces<'_> {
             )
         });
         let mut unused = Vec::from_iter(ours);
-        let mut loss = None;
+        let (mut loss, mut other_data) = (None, Vec::new());
         if self.side().is_none() {
             let named = self.named.as_deref().and_then(Path::parent);
             let folders = named.into_iter().chain(folders.iter().map(|it| &**it));
-            unused.extend(originals::notices(folders));
+            other_data = OtherData::in_volumes(folders);
+            unused.extend(other_data.iter().map(ToString::to_string));
             loss = self.loss(&data_dir, &dirs);
         }
         let data = ImageData {
@@ -118,6 +120,7 @@ impl DataPlaces<'_> {
             is_for_rabbitmq: false,
             loss,
             unused,
+            other_data,
         };
         (data_dir, data)
     }

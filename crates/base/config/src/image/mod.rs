@@ -1,7 +1,6 @@
 //! What the container image adds to a configuration, so that it can stand in for the images of the other brokers.
 //!
-//! - `mounts`: which paths outlast the container. `data_dir`: chooses among them. `originals`: recognises the data of
-//!   the other brokers.
+//! - `mounts`: which paths outlast the container. `data_dir`: chooses among them.
 //! - `activemq`, `bitnami`: the files and variables of those images.
 //!
 //! Outside the image, none of this applies.
@@ -10,7 +9,6 @@ mod activemq;
 mod bitnami;
 mod data_dir;
 mod mounts;
-mod originals;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +21,7 @@ use crate::foreign::activemq::store_folders;
 use crate::foreign::rocketmq::{COMMIT_LOG_KEY, RocketmqLaunch};
 use crate::keys::is_set;
 use crate::listeners::all_addresses;
+use crate::other_data::OtherData;
 use crate::{ConfigError, ForeignSettings, ListenerName};
 pub(crate) use bitnami::read_variable_files;
 use data_dir::{COMMIT_LOG, DataPlaces};
@@ -58,6 +57,8 @@ pub struct ImageData {
     pub loss: Option<String>,
     /// One line for each place with data that the server does not use.
     pub unused: Vec<String>,
+    /// Those of these places that belong to other brokers.
+    pub(crate) other_data: Vec<OtherData>,
 }
 
 /// Whether the image reads a variable.

@@ -192,6 +192,13 @@ fn existing_data_is_found_and_other_data_is_named() {
         "store has RocketMQ's data",
     ];
     assert_eq!(data.unused.len(), parts.len(), "{:?}", data.unused);
+    let mut config = ServerConfig::default();
+    config.foreign.other_data.clone_from(&data.other_data);
+    config.data_dir.0 = container.path(OWN);
+    config.check_other_data().unwrap();
+    // A container engine creates the image's own volume.
+    fs::remove_file(container.path(OWN).join("node")).unwrap();
+    assert!(config.check_other_data().is_err());
     for (line, part) in data.unused.iter().zip(parts) {
         assert!(line.contains(part), "{line}");
     }

@@ -1,7 +1,7 @@
 //! The accounts and the white list in one file.
 //!
-//! A file that stops RocketMQ's broker is an error. What that broker accepts silently gets a warning, if it is most
-//! likely a mistake.
+//! A file that stops RocketMQ's broker is an error. So is an unknown key, which may have been meant as a denial. What
+//! else that broker accepts silently gets a warning, if it is most likely a mistake.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -44,7 +44,7 @@ struct KnownValues<'n>(HashMap<&'n str, &'n YamlNode>);
 
 pub(super) fn add(content: &mut PlainAcl, path: &Path, root: &YamlNode) -> Result<(), YamlMistake> {
     let mut reader = EntryReader { content, path };
-    let values = reader.known_values(root, "the file", &FILE_KEYS)?;
+    let values = reader.known_values(root, "the file", &FILE_KEYS, str::to_owned)?;
     for node in values.list(WHITE_LIST)? {
         let (address, list) = (white_address(node)?, &mut reader.content.white_list);
         if address.is_blank() || list.contains(&address) {
@@ -69,7 +69,7 @@ pub(super) fn tool_keys(root: &YamlNode) -> Result<Option<(String, SecretKey)>, 
 
 impl EntryReader<'_> {
     fn add_account(&mut self, node: &YamlNode) -> Result<(), YamlMistake> {
-        let values = self.known_values(node, "an account", &ACCOUNT_KEYS)?;
+        let values = self.known_values(node, "an account", &ACCOUNT_KEYS, spelling::plain)?;
         let white = values.0.get("whiteRemoteAddress");
         let white = white.map(|it| white_address(it)).transpose()?;
         let account = FileAccount {
@@ -103,28 +103,30 @@ impl EntryReader<'_> {
         Ok(())
     }
 
-    /// As in RocketMQ, the last value of a key counts, and other keys have no effect.
+    /// RocketMQ compares the keys of this table in the form `compared`. The last value of a key counts.
     fn known_values<'n>(
         &mut self,
         node: &'n YamlNode,
         what: &str,
         known: &[&'static str],
+        compared: fn(&str) -> String,
     ) -> Result<KnownValues<'n>, YamlMistake> {
-        let mut values = HashMap::new();
-        for (key, value) in node.table(what)? {
-            if known.contains(&key) {
-                if let Some(earlier) = values.insert(key, value) {
-                    let text =
-                        format!("{key} has no effect, because it is set again; is a dash missing?");
-                    self.warn(earlier, &text);
-                }
-            } else if self.content.warnings.len() < WARNINGS_MAX {
+        let (mut values, mut spellings) = (HashMap::new(), HashMap::new());
+        for (written, value) in node.table(what)? {
+            let form = compared(written);
+            let Some(&key) = known.iter().find(|it| compared(it) == form) else {
                 // The key itself could be a secret that has slipped.
-                let hint = spelling::closest(key, known.iter().copied());
-                let hint = hint
-                    .map(|it| format!("; did you mean {it}?"))
-                    .unwrap_or_default();
-                self.warn(value, &format!("{what} has a key without effect{hint}"));
+                let hint = spelling::closest(written, known.iter().copied());
+                let hint = hint.map_or("remove it".into(), |it| format!("did you mean {it}?"));
+                return Err(value.mistake(format!("{what} has an unknown key; {hint}")));
+            };
+            if *spellings.entry(key).or_insert(written) != written {
+                return Err(value.mistake(format!("{what} has {key} in two spellings")));
+            }
+            if let Some(earlier) = values.insert(key, value) {
+                let text =
+                    format!("{key} has no effect, because it is set again; is a dash missing?");
+                self.warn(earlier, &text);
             }
         }
         Ok(KnownValues(values))

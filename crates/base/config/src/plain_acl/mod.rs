@@ -190,6 +190,11 @@ impl PlainAcl {
 }
 
 impl FileVersions {
+    /// Whether no file was found.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// A file that has no bytes now, and had some in `earlier`.
     pub fn emptied(&self, earlier: &FileVersions) -> Option<&Path> {
         let had_bytes = |path: &PathBuf| earlier.0.iter().any(|it| it.0 == *path && it.1 > 0);

@@ -53,6 +53,20 @@ fn an_error_names_its_line_and_no_secret() {
     let laughs = format!("k0: &a0 x\n{}", String::from_iter(laughs));
     for (more, error) in [
         ("  admin: maybe", "line 4: admin must be true or false"),
+        (
+            "  topicPerm: [a=DENY]",
+            "line 4: an account has an unknown key; did you mean topicPerms?",
+        ),
+        ("  open-sesame: 1", "line 4: an account has an unknown key"),
+        (
+            "topicPerms: [a=DENY]",
+            "line 4: the file has an unknown key",
+        ),
+        ("Accounts: []", "did you mean accounts?"),
+        (
+            "  topicPerms: [a=DENY]\n  topic_perms: []",
+            "line 5: an account has topicPerms in two spellings",
+        ),
         ("\tadmin: true", "line 4: it is indented with a tab"),
         ("\u{a0} admin: true", "line 4: it is indented with a tab"),
         ("   admin: true", "line 4: it is not valid YAML"),
@@ -108,6 +122,14 @@ fn an_error_names_its_line_and_no_secret() {
 }
 
 #[test]
+fn the_keys_of_an_account_have_the_spellings_of_fastjson() {
+    for key in ["TopicPerms", "topic_perms", "TOPIC-PERMS"] {
+        let content = read(format!("{SHOP}  {key}: [payroll=DENY]")).unwrap();
+        assert_eq!(content.accounts[0].topics, ["payroll=DENY"], "{key}");
+    }
+}
+
+#[test]
 fn a_secret_is_never_a_number_in_another_spelling() {
     let secret = |text: &str| {
         Some(
@@ -145,10 +167,6 @@ fn a_secret_is_never_a_number_in_another_spelling() {
 #[test]
 fn what_rocketmq_accepts_silently_gets_a_warning() {
     for (more, warning) in [
-        (
-            "  topicPerm: [a=DENY]",
-            "f:4: an account has a key without effect; did you mean topicPerms?",
-        ),
         (
             "  accessKey: another",
             "f:2: accessKey has no effect, because it is set again",

@@ -28,7 +28,7 @@ impl AccountWatch {
             now.and_then(|now| match now.emptied(&used.content.versions) {
                 // A full disk leaves such a file. RocketMQ skips it, too.
                 Some(path) => Err(format!(
-                    "{} is empty; to end its accounts, delete it or write `accounts:` into it",
+                    "{} is empty; to end its accounts, write `accounts:` into it",
                     path.display()
                 )),
                 None => used.read().map_err(|error| error.to_string()),

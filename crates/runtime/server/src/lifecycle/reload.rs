@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use broker::topology::UserOrigin;
 use config::plain_acl::PlainAclConfig;
+use config::used_settings::UsedSettings;
 use config::{PasswordRule, ServerConfig};
 use gateway::frontend::{CloseMode, Connections};
 use logins::LoginService;
@@ -39,6 +40,7 @@ use crate::setup::accounts::AccountChanges;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::initial_users::UserHistory;
 use crate::setup::node_config::in_default;
+use crate::setup::stored_settings;
 use crate::{setup::users, setup::vhosts};
 
 /// How often the files of certificates are compared.
@@ -212,8 +214,14 @@ impl Reloader {
             ServerTls::open(&config.tls)?;
             crate::net::tls::client::check_files(&config.bridges.tls)
         };
+        let data_dir = self.config.data_dir.clone();
+        let on_same_data = |new: &ServerConfig| ServerConfig {
+            data_dir: data_dir.clone(),
+            ..new.clone()
+        };
         // Both the whole file, and what of it applies without a restart, must be safe.
         let checked = read.and_then(|new| {
+            UsedSettings::check(&on_same_data(&new)).map_err(|error| error.to_string())?;
             let config = self.config.with_changeable(&new);
             let checks = [&new, &config].map(check);
             let refused = checks.into_iter().find_map(Result::err);
@@ -229,6 +237,7 @@ impl Reloader {
                 return Ok(());
             }
         };
+        stored_settings::record(&on_same_data(&new));
         self.logins.install(chains);
         // Fails only if the event loop has ended.
         let _ = self.handle.tell(EndRevokedLogins);

@@ -20,6 +20,7 @@ use crate::nodes::cluster_node::Reopening;
 use crate::nodes::shared_store::StoreClaim;
 use crate::parts::ServerParts;
 use crate::reactor::{OperatedState, ReactorRequests};
+use crate::setup::stored_settings;
 use crate::{lifecycle::service_manager, logs::report};
 
 /// What outlasts an opening of the data directory.
@@ -143,6 +144,7 @@ impl ServingProcess {
             .register(&server.registry)
             .map_err(ServerError::Signals)?;
         if !std::mem::replace(&mut self.has_been_ready, true) {
+            stored_settings::record(&self.config);
             // The addresses are for programs. At a terminal, the caller prints a summary.
             if stdout().is_terminal() && self.config.log.format == config::LogFormat::Text {
                 output::tell("troika ready");

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use api::answer::UserRow;
 use api::client::ControlClient;
 use api::question;
+use config::used_settings::UsedSettings;
 use config::{ListenerName, ReplicationRole, ServerConfig, SharedStore};
 use store::{Disk, LockedDisk, ReadOnlyDisk};
 use terminal::output;
@@ -80,12 +81,18 @@ impl StartupLock {
         claim: Option<&mut StoreClaim<'_>>,
         is_over: &dyn Fn() -> bool,
     ) -> Result<Option<StartupLock>, ServerError> {
+        UsedSettings::check(config)?;
         check(config)?;
-        match (claim, config.standby) {
+        let lock = match (claim, config.standby) {
             (Some(claim), _) => share(&disk, config, claim, is_over),
             (None, true) => stand_by(&disk, config, is_over),
             (None, false) => start(&disk, config, RELEASE_GAP_MAX, is_over),
+        }?;
+        if lock.is_some() {
+            // The last holder of the lock may have got settings meanwhile.
+            UsedSettings::check(config)?;
         }
+        Ok(lock)
     }
 
     /// Like [`StartupLock::acquire`], after this process has closed both; it may have `kept` the lock. Other threads

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - An unchanged part of an account undoes no command, and an unchanged secret brings no deleted account back.
-//! - An account that is removed from the files is deleted.
+//! - An account that is removed from the files is deleted. If no file is found, none is.
 //! - An account never takes over a user with a password, or one of the configuration.
 //! - The record is written last, so an interrupted change is repeated.
 
@@ -79,6 +79,7 @@ struct AccountPlan<'a> {
 impl AccountChanges {
     /// The topology must have the virtual hosts of the configuration. The error names the line of an account.
     pub fn of(topology: &Topology, config: &ServerConfig) -> Result<AccountChanges, ServerError> {
+        check_found(topology, &config.plain_acl)?;
         AccountChanges::with_files(topology, config, &config.plain_acl)
     }
 
@@ -127,6 +128,25 @@ impl AccountChanges {
         }
         self.changes
     }
+}
+
+/// Whether the topology has accounts that end with their files.
+pub(crate) fn are_followed(topology: &Topology) -> bool {
+    let record = topology.parameter(RECORD);
+    let record = record.and_then(|text| serde_json::from_str::<AccountRecord>(text).ok());
+    record.is_some_and(|it| it.is_followed && !it.accounts.is_empty())
+}
+
+/// Refuses to delete all accounts because their files are missing.
+pub(crate) fn check_found(topology: &Topology, files: &PlainAclConfig) -> Result<(), ConfigError> {
+    if files.is_followed() && files.content.versions.is_empty() && are_followed(topology) {
+        return Err(ConfigError::Value(format!(
+            "the data has RocketMQ's accounts, but no file is at {}; bring it back, or write `accounts:` into it to \
+             delete them",
+            files.files.join(" or ")
+        )));
+    }
+    Ok(())
 }
 
 /// The topology without what only the files have made. `None` if no file was ever applied.

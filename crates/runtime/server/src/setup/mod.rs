@@ -11,6 +11,7 @@ pub(crate) mod lead_setup;
 pub(crate) mod node_config;
 pub(crate) mod routing_rules;
 pub mod stored_policy;
+pub(crate) mod stored_settings;
 pub mod users;
 pub mod vhosts;
 

@@ -16,6 +16,7 @@ use crate::lifecycle::startup_lock::check_users;
 use crate::parts::CheckDefinitions;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::initial_users::UserHistory;
+use crate::setup::{accounts, stored_settings};
 use crate::{setup::users, setup::vhosts};
 
 /// The changes that make names and users match the configuration, and the namespaces in which they are
@@ -115,6 +116,8 @@ pub(crate) fn rehearse(
     config: &ServerConfig,
     check_definitions: CheckDefinitions,
 ) -> Result<(), ServerError> {
+    stored_settings::check_traces(stored, config)?;
+    accounts::check_found(stored, &config.plain_acl)?;
     let mut topology = stored.clone();
     try_out(&mut topology, vhosts::changes(stored, config))?;
     if check_users(config, || false).is_ok() {

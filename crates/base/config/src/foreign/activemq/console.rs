@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use super::connectors::BIND;
 use super::console_users::BROKER_USERS;
 use super::element::XmlElement;
-use super::jetty::{JettyConsole, JettyHttps, PlacedText, is_of_console};
+use super::jetty::{JettyConsole, JettyHttps, PlacedText, is_of_console, truth};
 use super::ssl_context::{CLIENT_KEYS, SECTIONS};
 use super::translator::XmlTranslator;
 use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
@@ -35,8 +35,8 @@ const TLS_OPTIONS: [(&str, &[&str]); 11] = [
     ("", &["certAlias", "alias"]),
 ];
 
-pub(super) fn is_tls_option(name: &str) -> bool {
-    TLS_OPTIONS.iter().any(|(_, names)| names.contains(&name))
+pub(super) fn tls_options() -> impl Iterator<Item = &'static str> {
+    TLS_OPTIONS.iter().flat_map(|(_, names)| *names).copied()
 }
 
 impl XmlTranslator<'_> {
@@ -142,7 +142,7 @@ impl XmlTranslator<'_> {
         self.settings
             .note(place, "the HTTPS port of the web console", outcome);
         let (mut offer, mut section) = (self.offer_of_java(), Table::new());
-        let is_on = |text: &str| text.trim().eq_ignore_ascii_case("true");
+        let is_on = |text: &str| truth(text) == Some(true);
         let needs_certificate = https
             .options
             .get("needClientAuth")
@@ -163,6 +163,9 @@ impl XmlTranslator<'_> {
                 "includeProtocols" => offer.allow_protocols(text),
                 "includeCipherSuites" => offer.allow_suites(text),
                 "excludeProtocols" | "excludeCipherSuites" => offer.exclude(text),
+                "enableOCSP" | "enableCRLDP" | "needClientAuth" if truth(text).is_none() => {
+                    Refused("it must be true or false".into())
+                }
                 "enableOCSP" | "enableCRLDP" | "needClientAuth" if !is_on(text) => Taken(USUAL.into()),
                 "enableOCSP" | "enableCRLDP" => {
                     Refused("Troika asks no server whether a certificate is revoked; name a list in crlPath".into())

@@ -189,7 +189,13 @@ fn adopt(parent: &mut XmlElement, mut child: XmlElement) {
         parent.children.append(&mut child.children);
         return;
     }
-    let name = child.written("name").to_owned();
+    let mut name = child.written("name").to_owned();
+    // Spring also finds a property whose first letter is a capital, unless the second is one, too.
+    if !name.chars().nth(1).is_some_and(char::is_uppercase)
+        && let Some(first) = name.get_mut(..1)
+    {
+        first.make_ascii_lowercase();
+    }
     if child.name != "property" || name.is_empty() {
         parent.children.push(child);
         return;

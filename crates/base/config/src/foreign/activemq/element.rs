@@ -7,6 +7,7 @@ use super::placeholders::Placeholders;
 use crate::foreign::catalog::NameCatalog;
 pub(super) use crate::foreign::catalog::USUAL;
 use crate::foreign::{KeyOutcome, TranslatedKey};
+use crate::spelling::may_be_safeguard;
 
 /// The outcomes of what no code marks.
 pub(super) static CATALOG: LazyLock<NameCatalog> =
@@ -59,7 +60,7 @@ impl XmlAttribute {
             None if self.value.starts_with('#') => KeyOutcome::Refused(
                 "Troika follows no reference to a bean; write the element in its place".into(),
             ),
-            None if is_security => KeyOutcome::Refused(unknown),
+            None if is_security || may_be_safeguard(&self.name) => KeyOutcome::Refused(unknown),
             None => KeyOutcome::Omitted(unknown),
         }
     }

@@ -3,16 +3,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::console::tls_options;
 use super::element::XmlElement;
-use super::translator::{XmlTranslator, parts};
+use super::translator::{XmlTranslator, XmlType, parts};
 use crate::ListenHost;
 use crate::foreign::KeyOutcome::Refused;
+use crate::spelling::mistyped;
 
 /// The name of the element that stands for an imported file that does not exist.
 pub(super) const ABSENT: &str = "absent file";
 const PROPERTIES_FILE: &str = "jetty-spring.properties";
 /// Of the files that it lists.
 const FILES_MAX: usize = 128;
+
+/// The properties of beans that restrict access, beside those for TLS.
+const BEAN_SAFEGUARDS: [&str; 7] = [
+    "authenticate",
+    "constraint",
+    "dataConstraint",
+    "host",
+    "loginService",
+    "pathSpec",
+    "roles",
+];
+/// The switches in [`PROPERTIES_FILE`].
+const SWITCHES: [&str; 2] = ["httpEnabled", "httpsEnabled"];
+const TLS_PREFIX: &str = "jetty.sslContext.";
 
 /// A value without its placeholders, and its place.
 pub(super) type PlacedText = (String, String);
@@ -92,6 +108,11 @@ pub(super) fn is_of_console(bean: &XmlElement) -> bool {
     matches!(&*bean.name, "webConsolePort" | "jettyServerBean") || class(bean).contains(".jetty.")
 }
 
+/// `None` for a text that Spring does not read as true or false.
+pub(super) fn truth(text: &str) -> Option<bool> {
+    XmlType::Flag.parse(text).ok()??.as_bool()
+}
+
 fn has_tls(element: &XmlElement) -> bool {
     element
         .descendants()
@@ -141,7 +162,46 @@ impl XmlTranslator<'_> {
         Some((text, place.clone()))
     }
 
+    /// Most of Jetty's properties only tune it, and are not reported. So a misspelt safeguard must be looked for.
+    fn refuse_mistyped(&mut self, place: &str, name: &str, safeguards: &[&str]) {
+        if let Some(meant) = mistyped(name, safeguards) {
+            let why = format!("Jetty has no such property; did you mean {meant}?");
+            self.settings.note(place, name, Refused(why));
+        }
+    }
+
+    fn check_jetty_beans(&mut self, all: &[&XmlElement]) {
+        let safeguards = Vec::from_iter(tls_options().chain(BEAN_SAFEGUARDS));
+        for bean in all.iter().filter(|it| is_of_console(it)) {
+            let attributes = bean.attributes.iter().map(|it| (&it.place, &it.name));
+            let children = bean.children.iter().map(|it| (&it.place, &it.name));
+            for (place, name) in attributes.chain(children) {
+                self.refuse_mistyped(place, name, &safeguards);
+            }
+            if !["", "-1", "0", "1", "2"].contains(&bean.written("dataConstraint")) {
+                let why = "it must be 0 for any connection, or 1 or 2 for TLS".into();
+                self.settings
+                    .note(&bean.place, "dataConstraint", Refused(why));
+            }
+        }
+    }
+
+    fn check_jetty_properties(&mut self, place: &str, found: &BTreeMap<String, String>) {
+        let of_tls = Vec::from_iter(tls_options().map(|name| format!("{TLS_PREFIX}{name}")));
+        let mut safeguards = Vec::from_iter(of_tls.iter().map(String::as_str));
+        safeguards.extend(SWITCHES);
+        safeguards.extend(["jetty.http.host", "jetty.ssl.host"]);
+        for (name, value) in found {
+            self.refuse_mistyped(place, name, &safeguards);
+            if SWITCHES.contains(&name.as_str()) && truth(value).is_none() {
+                let why = "it must be true or false".into();
+                self.settings.note(place, name, Refused(why));
+            }
+        }
+    }
+
     fn read_jetty_beans(&mut self, all: &[&XmlElement], console: &mut JettyConsole) {
+        self.check_jetty_beans(all);
         let with_tls = all
             .iter()
             .filter(|it| it.attribute("id").is_some() && has_tls(it));
@@ -191,7 +251,7 @@ impl XmlTranslator<'_> {
                 let attributes = factory.attributes.iter().map(|it| &it.name);
                 let names = attributes.chain(factory.children.iter().map(|it| &it.name));
                 for name in
-                    names.filter(|name| console.needs_tls && super::console::is_tls_option(name))
+                    names.filter(|name| console.needs_tls && tls_options().any(|it| it == **name))
                 {
                     https
                         .options
@@ -246,20 +306,16 @@ impl XmlTranslator<'_> {
             Some(Err(why)) => return self.settings.note(&place, PROPERTIES_FILE, Refused(why)),
             None => return,
         };
+        self.check_jetty_properties(&place, &found);
         let get = |name: &str| Some((found.get(name)?.trim().to_owned(), place.clone()));
-        let is =
-            |name: &str, word: &str| get(name).is_some_and(|(it, _)| it.eq_ignore_ascii_case(word));
+        let switch = |name: &str| truth(found.get(name)?);
         let list = |name: &str| parts(found.get(name).map_or("", String::as_str));
         console.plain_port = get("jetty.http.port");
-        if is("httpsEnabled", "true") {
+        if switch("httpsEnabled") == Some(true) {
             let redirects = list("jettyHttpsXmlFiles").any(|name| name.contains("secure-redirect"));
-            console.needs_tls = redirects || is("httpEnabled", "false");
-            let option = |name: &String| {
-                Some((
-                    name.strip_prefix("jetty.sslContext.")?.to_owned(),
-                    get(name)?,
-                ))
-            };
+            console.needs_tls = redirects || switch("httpEnabled") == Some(false);
+            let option =
+                |name: &String| Some((name.strip_prefix(TLS_PREFIX)?.to_owned(), get(name)?));
             let (port, options) = (
                 get("jetty.ssl.port"),
                 found.keys().filter_map(option).collect(),

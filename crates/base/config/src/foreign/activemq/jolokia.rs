@@ -1,15 +1,40 @@
 //! `jolokia-access.xml`. All that is unknown in it stops the start.
 
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 use toml::{Table, Value};
 
 use super::element::XmlElement;
 use super::translator::XmlTranslator;
 use crate::foreign::KeyOutcome::{self, Changed, Refused, Taken};
+use crate::foreign::reasons::NOT_BESIDE;
 use crate::networks::Network;
 
 const FILE: &str = "jolokia-access.xml";
+
+/// The elements that each element may contain.
+const CONTENTS: [(&str, &[&str]); 8] = [
+    ("commands", &["command"]),
+    ("http", &["method"]),
+    (
+        "cors",
+        &["allow-origin", "strict-checking", "ignore-scheme"],
+    ),
+    ("remote", &["host"]),
+    ("allow", &["mbean"]),
+    ("mbeans", &["mbean"]),
+    ("deny", &["mbean"]),
+    ("mbean", &["name", "attribute", "operation"]),
+];
+
+/// The first element inside this one that Jolokia does not have there.
+fn unknown_part(element: &XmlElement) -> Option<&XmlElement> {
+    let (_, known) = CONTENTS.iter().find(|(name, _)| *name == element.name)?;
+    let mut parts = element.children.iter();
+    let unknown = parts.clone().find(|it| !known.contains(&&*it.name));
+    unknown.or_else(|| parts.find_map(unknown_part))
+}
 
 fn texts<'e>(section: &'e XmlElement, name: &'e str) -> impl Iterator<Item = &'e str> {
     section.named(name).map(|it| it.text.trim())
@@ -22,10 +47,14 @@ impl XmlTranslator<'_> {
             .system_property("jolokia.conf")
             .map(String::from);
         let named = named.or_else(|| (self.surroundings.variable)("JOLOKIA_CONF"));
-        let path = named.map_or(Ok(self.folders.conf.join(FILE)), |it| {
-            self.folders.locate(&it)
-        });
-        match path.and_then(|path| self.read_optional(&path)) {
+        let usual = self.folders.conf.join(FILE);
+        let path = named.map_or(Ok(usual.clone()), |it| self.folders.locate(&it));
+        // ActiveMQ's script always names the usual file.
+        let read = |path: PathBuf| match self.read_optional(&path)? {
+            None if path != usual => Err(format!("{} {NOT_BESIDE}", path.display())),
+            root => Ok(root),
+        };
+        match path.and_then(read) {
             Ok(None) => {}
             Ok(Some(root)) => {
                 for section in &root.children {
@@ -42,6 +71,9 @@ impl XmlTranslator<'_> {
     }
 
     fn read_jolokia_section(&mut self, section: &XmlElement) -> KeyOutcome {
+        if let Some(part) = unknown_part(section) {
+            return Refused(format!("Troika does not know <{}> in it", part.name));
+        }
         let words =
             |name| Vec::from_iter(texts(section, name).map(|it| Value::from(it.to_lowercase())));
         let (key, values) = match &*section.name {

@@ -14,6 +14,7 @@ use crate::foreign::java_tls::JavaTlsOffer;
 use crate::foreign::reasons::AS_IN_ACTIVEMQ;
 use crate::keys::bounds;
 use crate::openwire::FRAME_SIZE_MAX;
+use crate::spelling::{may_be_safeguard, mistyped};
 
 const CONNECTIONS: &str = "listeners.connections_of";
 /// For the ports that also serve AMQP 0-9-1, which the file does not limit.
@@ -190,10 +191,16 @@ impl XmlTranslator<'_> {
                 .replace("%20", " ")
         };
         match name {
-            "needClientAuth" | "wantClientAuth" if !is_on => Taken(USUAL.into()),
-            "needClientAuth" | "wantClientAuth" | "enabledProtocols" | "enabledCipherSuites"
-                if !has_tls =>
-            {
+            "needClientAuth" | "wantClientAuth" if value.eq_ignore_ascii_case("false") => {
+                Taken(USUAL.into())
+            }
+            "needClientAuth" | "wantClientAuth" if !is_on => {
+                Refused("it must be true or false".into())
+            }
+            "needClientAuth" if !has_tls => {
+                Refused("this connector has no TLS; use ssl://, or remove the option".into())
+            }
+            "wantClientAuth" | "enabledProtocols" | "enabledCipherSuites" if !has_tls => {
                 Omitted("as in ActiveMQ, this connector has no TLS; use ssl://".into())
             }
             "needClientAuth" => {
@@ -229,18 +236,18 @@ impl XmlTranslator<'_> {
             _ => CATALOG
                 .outcome(&format!("option.{name}"), value)
                 .unwrap_or_else(|| {
-                    // It may be a misspelt option of TLS.
-                    let lower = name.to_lowercase();
-                    let may_restrict = ["auth", "cipher", "protocol"]
-                        .iter()
-                        .any(|part| lower.contains(part));
+                    let may_restrict = may_be_safeguard(name)
+                        || has_tls && name.to_lowercase().contains("protocol")
+                        || mistyped(name, &["needClientAuth", "enabledProtocols"]).is_some();
                     let unknown = "Troika does not know this option".into();
-                    match has_tls && may_restrict {
-                        true => Refused(unknown),
-                        false if name.starts_with("jms.") => Omitted(format!(
+                    if name.starts_with("jms.") {
+                        Omitted(format!(
                             "{AS_IN_ACTIVEMQ}it counts only in the URL of a client"
-                        )),
-                        false => Omitted(unknown),
+                        ))
+                    } else if may_restrict {
+                        Refused(unknown)
+                    } else {
+                        Omitted(unknown)
                     }
                 }),
         }

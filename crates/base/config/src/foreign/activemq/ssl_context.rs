@@ -75,9 +75,9 @@ impl XmlTranslator<'_> {
                 .folders
                 .base
                 .join(value.trim_start_matches('=').trim_start_matches("file:"));
-            // Java, too, starts without the file.
+            // Java starts without the file, but then allows what the file forbids.
             let lines = self.read_properties(&path).unwrap_or_else(|why| {
-                self.settings.note(&place, SECURITY_FILE, Omitted(why));
+                self.settings.note(&place, SECURITY_FILE, Refused(why));
                 BTreeMap::new()
             });
             let place = path.display().to_string();

@@ -149,18 +149,25 @@ fn each_form_of_a_cipher_is_read() {
 }
 
 #[test]
-fn a_setting_that_rabbitmq_never_reads_stops_nothing() {
+fn an_unknown_setting_stops_the_start_if_it_may_be_a_safeguard() {
     let translation = advanced(
-        "{rabbitmq_mqtt, [{loopback_users, []}]}, {rabbitmq_management, [{default_user, <<\"a\">>}]}, \
-         {rabbit, [{ssl_listener, [1]}, {ssl_apps, [ssl]}]}, {rabbitmq_web_stomp_examples, [{listener, [{port, 1}]}]}",
+        "{rabbit, [{colour, red}, {ssl_apps, [ssl]}]}, {rabbitmq_web_stomp_examples, [{listener, [{port, 1}]}]}",
     );
     assert_eq!(losses(&translation), "");
     assert_eq!(translation.to_toml(), "");
     for unknown in [
         "{rabbit, [{ssl_options, [{user_lookup_fun, a}]}]}",
         "{my_auth, [{users, []}]}",
+        "{rabbit, [{ssl_listener, [1]}]}",
+        "{rabbit, [{loopback_usres, [<<\"app\">>]}]}",
+        "{rabbit, [{auth_backend, [rabbit_auth_backend_ldap]}]}",
+        "{rabbitmq_mqtt, [{loopback_users, [<<\"app\">>]}]}",
     ] {
         assert!(advanced(unknown).check().is_err(), "{unknown}");
+    }
+    for line in ["mqtt.alow_anonymous = false", "mqtt.allow_anonymous = no!"] {
+        let translation = translate(&[("rabbitmq.conf", line)]);
+        assert!(translation.check().is_err(), "{line}");
     }
 }
 

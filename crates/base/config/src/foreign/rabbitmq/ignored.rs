@@ -6,6 +6,7 @@
 use crate::foreign::KeyOutcome;
 use crate::foreign::reasons::IN_DATA_DIR;
 use crate::keys::is_within;
+use crate::spelling;
 
 /// Each reason with its keys, separated by blanks. A key stands for those below it, too; `*` at its end
 /// for any rest.
@@ -218,9 +219,8 @@ const PORTS: &str = "ssl_options amqp_client.ssl_options management.tcp manageme
 const PORT_TUNING: &str = "backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout \
     max_keepalive log_alert log_level bypass_pem_cache hibernate_after";
 
-/// With one of these in its name, an unknown setting of Erlang may be a safeguard.
-const SAFETY_WORDS: &str =
-    "auth ssl tls cert crypt user pass login permission listener origin secret trust";
+/// Beside [`spelling::may_be_safeguard`], these parts of a name tell that a setting of Erlang may be a safeguard.
+const SAFETY_WORDS: [&str; 5] = ["user", "pass", "listener", "origin", "restrict"];
 
 fn reason(lists: &ReasonedKeys, key: &str) -> Option<String> {
     let covers = |listed: &str| match listed.strip_suffix('*') {
@@ -286,20 +286,14 @@ pub(super) fn fulfilled(how: &str) -> KeyOutcome {
 
 /// The outcome of a setting in Erlang's syntax whose name or form is unknown. There, any name is valid.
 pub(super) fn of_erlang(key: &str) -> KeyOutcome {
-    let is_safeguard = SAFETY_WORDS
-        .split_whitespace()
-        .any(|word| key.contains(word));
+    let is_safeguard =
+        spelling::may_be_safeguard(key) || SAFETY_WORDS.iter().any(|word| key.contains(word));
     match listed(key) {
         Some(outcome) => outcome,
         None if is_safeguard => KeyOutcome::Refused(
-            "Troika cannot read this setting, which may be a safeguard; move it to rabbitmq.conf"
+            "Troika cannot read this setting, which may be a safeguard; move it to rabbitmq.conf, or remove it"
                 .into(),
         ),
-        None => of_harmless_erlang(key),
+        None => KeyOutcome::WithoutEffect("Troika has no such setting".into()),
     }
-}
-
-/// Like [`of_erlang`], for a setting that is known to be no safeguard.
-pub(super) fn of_harmless_erlang(key: &str) -> KeyOutcome {
-    listed(key).unwrap_or_else(|| KeyOutcome::WithoutEffect("Troika has no such setting".into()))
 }

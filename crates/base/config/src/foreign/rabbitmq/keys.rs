@@ -242,12 +242,7 @@ impl<'a> ConfTranslator<'a> {
             LineSyntax::Erlang { is_plain: true, .. } => self.take(line),
         };
         match taken {
-            Ok(outcome) if outcome == ignored::unknown() => match line.syntax {
-                LineSyntax::Erlang {
-                    is_harmless: true, ..
-                } => ignored::of_harmless_erlang(&line.key),
-                _ => ignored::of_erlang(&line.key),
-            },
+            Ok(outcome) if outcome == ignored::unknown() => ignored::of_erlang(&line.key),
             Ok(outcome) => outcome,
             Err(why) => KeyOutcome::Refused(why),
         }

@@ -32,6 +32,7 @@ use settings::section;
 
 use super::TranslatedSettings;
 use crate::{ConfigError, DefaultQueueType, SecretKey};
+use sources::ConfFiles;
 use variables::RabbitmqVariables;
 
 pub(crate) use erlang::terms;
@@ -99,10 +100,10 @@ pub(crate) fn translate(
         ..around
     };
     let mut variables = RabbitmqVariables::new(environment);
-    let mut lines = match path {
+    let ConfFiles { first, mut lines } = match path {
         Some(path) => sources::read(path, &mut variables, around)?,
         None if around.is_node => sources::read_named(&mut variables)?,
-        None => Vec::new(),
+        None => ConfFiles::default(),
     };
     let cookie = variables.cookie_argument();
     lines.extend(variables.take_settings());
@@ -112,6 +113,7 @@ pub(crate) fn translate(
     }
     encrypted::decrypt_lines(&mut lines);
     let mut translation = keys::translate(&lines, around);
+    translation.rabbitmq_file = first;
     plugins.add_to(&mut translation);
     translation.node_variables.extend(cookie);
     if translation.get("cluster.discovery").is_some() {
@@ -119,6 +121,8 @@ pub(crate) fn translate(
     }
     if around.is_image {
         variables.take_store_folders(&mut translation);
+    } else if around.is_node {
+        translation.store_folders.extend(variables.store_folders());
     }
     translation.keys.extend(variables.unread(around.is_image));
     Ok(translation)

@@ -36,9 +36,14 @@ pub(super) enum LineSyntax {
         replaces: Vec<String>,
         /// A `rabbitmq.conf` could have such a value. Otherwise the value is empty.
         is_plain: bool,
-        /// RabbitMQ has no safeguard of this name, even if it sounds like one.
-        is_harmless: bool,
     },
+}
+
+/// The lines of the files that exist.
+#[derive(Default)]
+pub(super) struct ConfFiles {
+    pub first: Option<PathBuf>,
+    pub lines: Vec<ConfLine>,
 }
 
 impl ConfLine {
@@ -70,27 +75,25 @@ pub(super) fn read(
     path: &Path,
     variables: &mut RabbitmqVariables,
     around: ConfSurroundings,
-) -> Result<Vec<ConfLine>, ConfigError> {
-    let lines = match path.is_dir() {
+) -> Result<ConfFiles, ConfigError> {
+    let read = match path.is_dir() {
         true => read_folder(path, variables, around)?,
         false => read_files(with_neighbours(path))?,
     };
-    Ok(with_listener(lines, variables))
+    Ok(with_listener(read, variables))
 }
 
 /// Adds the listener of the variables. As in RabbitMQ, one in a file comes first.
-fn with_listener(mut lines: Vec<ConfLine>, variables: &mut RabbitmqVariables) -> Vec<ConfLine> {
-    if !lines
-        .iter()
-        .any(|line| line.key.starts_with("listeners.tcp"))
-    {
-        lines.extend(variables.take_listener());
+fn with_listener(mut read: ConfFiles, variables: &mut RabbitmqVariables) -> ConfFiles {
+    let is_listener = |line: &ConfLine| line.key.starts_with("listeners.tcp");
+    if !read.lines.iter().any(is_listener) {
+        read.lines.extend(variables.take_listener());
     }
-    lines
+    read
 }
 
 /// For a node without a folder of settings: the files that variables name. As in RabbitMQ, they need not exist.
-pub(super) fn read_named(variables: &mut RabbitmqVariables) -> Result<Vec<ConfLine>, ConfigError> {
+pub(super) fn read_named(variables: &mut RabbitmqVariables) -> Result<ConfFiles, ConfigError> {
     read_env_file(None, variables)?;
     let existing = files(None, variables)
         .into_iter()
@@ -115,7 +118,7 @@ fn read_folder(
     path: &Path,
     variables: &mut RabbitmqVariables,
     around: ConfSurroundings,
-) -> Result<Vec<ConfLine>, ConfigError> {
+) -> Result<ConfFiles, ConfigError> {
     let mut lines = Vec::new();
     // RabbitMQ's image has loaded this file by itself.
     let definitions = path.join("definitions.json");
@@ -129,8 +132,9 @@ fn read_folder(
     }
     let files = files(Some(path), variables);
     lines.extend(hidden_by_old_format(&files));
-    lines.extend(read_files(files)?);
-    Ok(lines)
+    let read = read_files(files)?;
+    lines.extend(read.lines);
+    Ok(ConfFiles { lines, ..read })
 }
 
 /// RabbitMQ ignores its main file if one of the same name is in Erlang's syntax. Earlier releases have read both.
@@ -189,12 +193,13 @@ fn files(folder: Option<&Path>, variables: &mut RabbitmqVariables) -> Vec<PathBu
         .collect()
 }
 
-fn read_files(files: impl IntoIterator<Item = PathBuf>) -> Result<Vec<ConfLine>, ConfigError> {
-    let mut lines = Vec::new();
+fn read_files(files: impl IntoIterator<Item = PathBuf>) -> Result<ConfFiles, ConfigError> {
+    let mut read = ConfFiles::default();
     for file in files {
-        lines.extend(read_file(&file)?);
+        read.lines.extend(read_file(&file)?);
+        read.first.get_or_insert(file);
     }
-    Ok(lines)
+    Ok(read)
 }
 
 /// In the order of their names.

@@ -253,6 +253,12 @@ impl RabbitmqVariables {
         }
     }
 
+    /// The folders that the unread variables name for RabbitMQ's data.
+    pub fn store_folders(&self) -> impl Iterator<Item = (&'static str, PathBuf)> {
+        let folder = |name: &'static str| Some((name, PathBuf::from(&self.0.get(name)?.0)));
+        DATA_FOLDERS.into_iter().filter_map(folder)
+    }
+
     /// Outside the image none is refused: it may be meant for another program.
     pub fn unread(self, is_image: bool) -> impl Iterator<Item = TranslatedKey> {
         self.0.into_iter().map(move |(name, (_, place))| {

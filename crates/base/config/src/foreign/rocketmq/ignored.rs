@@ -2,7 +2,9 @@
 
 use std::sync::LazyLock;
 
-use crate::foreign::KeyOutcome::{self, Omitted, WithoutEffect};
+use super::access::APACHE_PACKAGE;
+use super::tls;
+use crate::foreign::KeyOutcome::{self, Omitted, Refused, WithoutEffect};
 use crate::foreign::catalog::NameCatalog;
 use crate::spelling;
 
@@ -11,6 +13,12 @@ static KNOWN: LazyLock<NameCatalog> =
 
 static OF_PROXY: LazyLock<NameCatalog> =
     LazyLock::new(|| NameCatalog::parse(include_str!("proxy_fields.txt")));
+
+/// These keys restrict access, although their names do not sound like it.
+const RESTRICTING_KEYS: [&str; 3] = ["bindAddress", "enableAllTopicList", "enableTopicList"];
+
+pub(super) const UNKNOWN_SAFEGUARD: &str =
+    "RocketMQ has no such key, and it may concern security; correct or remove it";
 
 /// A suggestion is at most this many bytes longer or shorter.
 const LENGTH_DIFFERENCE_MAX: usize = 4;
@@ -27,15 +35,42 @@ pub(super) fn outcome(key: &str, value: &str) -> KeyOutcome {
     })
 }
 
+/// Whether a key that RocketMQ does not have may be meant to restrict access, or to demand encryption.
+pub(super) fn may_be_safeguard(key: &str) -> bool {
+    let is_safeguard =
+        |name: &&str| spelling::may_be_safeguard(name) || RESTRICTING_KEYS.contains(name);
+    let safeguards = Vec::from_iter(KNOWN.names().chain(OF_PROXY.names()).filter(is_safeguard));
+    is_safeguard(&key) || spelling::mistyped(key, &safeguards).is_some()
+}
+
+/// The key that fastjson reads for this spelling in `rmq-proxy.json`.
+pub(super) fn proxy_key(written: &str) -> &str {
+    let (form, mut names) = (
+        spelling::plain(written),
+        OF_PROXY.names().chain(KNOWN.names()),
+    );
+    let found = names.find(|name| spelling::plain(name) == form);
+    found.unwrap_or(written)
+}
+
 /// For a key of `rmq-proxy.json` that no code translates. The proxy also reads the broker's keys for access there.
 pub fn proxy_key_outcome(key: &str, value: &str) -> KeyOutcome {
-    match (
-        OF_PROXY.outcome(key, value),
-        OF_PROXY.contains(key) || is_known(key),
-    ) {
-        (Some(listed), _) => listed,
-        (None, true) => Omitted("the broker's settings apply; write it into its file".into()),
-        (None, false) => Omitted("RocketMQ has no such key".into()),
+    let is_class =
+        key.starts_with("auth") && (key.ends_with("Provider") || key.ends_with("Strategy"));
+    if let Some(listed) = OF_PROXY.outcome(key, value) {
+        listed
+    } else if !OF_PROXY.contains(key) && !is_known(key) {
+        match may_be_safeguard(key) {
+            true => Refused(UNKNOWN_SAFEGUARD.into()),
+            false => Omitted("RocketMQ has no such key".into()),
+        }
+    } else if is_class && !["", "null"].contains(&value) && !value.starts_with(APACHE_PACKAGE) {
+        Refused("Troika loads no Java class, and this one decides about access; give the brokers' users the same rights, \
+                 and remove the key".into())
+    } else if tls::demands_more(key, value) {
+        Refused("the proxy does not read it here; write it as an option -D in JAVA_OPT_EXT".into())
+    } else {
+        Omitted("the broker's settings apply; write it into its file".into())
     }
 }
 

@@ -8,7 +8,7 @@
 //! - `tls`: Java's properties for TLS. `operation`: the keys for pulls and metrics.
 //! - `cluster`: the nodes of one cluster for the files of masters and slaves.
 //! - `launch`: the defaults of `troika mqbroker` and `troika mqnamesrv`. `printed`: their option `-p`.
-//! - `proxy_file`: `rmq-proxy.json`.
+//! - `proxy_file`: `rmq-proxy.json`. `lenient_json`: its syntax.
 //! - `store`: keeps our data apart from RocketMQ's.
 //!
 //! RocketMQ uses the default for a value that it cannot parse, also for one with a trailing blank. Here blanks are
@@ -20,6 +20,7 @@ mod elections;
 mod file;
 mod ignored;
 mod launch;
+mod lenient_json;
 mod operation;
 mod printed;
 mod promises;
@@ -37,6 +38,7 @@ use toml::{Table, Value};
 
 use super::TranslatedSettings;
 use super::activemq::XmlSurroundings;
+use crate::other_data::OtherBroker;
 use crate::{ConfigError, ForeignSettings};
 use file::BrokerConfFile;
 
@@ -49,7 +51,7 @@ pub use launch::{PROXY_COMMAND, RocketmqLaunch, installed_file, name_servers, st
 pub use printed::properties;
 pub use proxy_file::{InnerCredentials, ProxyFile, ProxyOptions};
 pub use store::claim_store;
-pub(crate) use store::{COMMIT_LOG_KEY, check_data_dir, has_rocketmq_data};
+pub(crate) use store::{COMMIT_LOG_KEY, check_data_dir};
 
 /// Which of RocketMQ's two servers a file or a process is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -128,6 +130,7 @@ impl ForeignSettings {
             )?;
         }
         let Some(file) = file else {
+            self.find_rocketmq_data(table, launch, None);
             return Ok(Vec::new());
         };
         let above = SettingsAboveConf {
@@ -137,13 +140,8 @@ impl ForeignSettings {
         };
         let mut found = translate(&file, launch.map(|it| it.part), above)?;
         found.check()?;
-        let store = found.settings.iter().find(|(key, ..)| *key == "data_dir");
-        if let Some((_, Value::String(data_dir), place)) = store
-            && !table.contains_key("data_dir")
-            && !self.is_in_image
-        {
-            store::check_store(Path::new(data_dir), place)?;
-        }
+        let in_store = found.get("data_dir").and_then(Value::as_str);
+        self.find_rocketmq_data(table, launch, in_store.map(Path::new));
         let warnings = std::mem::take(&mut found.warnings);
         self.rocketmq_file = Some(file);
         let is_of_file = |key: &&str| found.get(key).is_some() && !crate::keys::is_set(table, key);
@@ -153,6 +151,24 @@ impl ForeignSettings {
             .collect();
         self.apply(found, table)?;
         Ok(warnings)
+    }
+
+    /// Looks into the store that RocketMQ's broker would use. `in_store` is our directory in `storePathRootDir`.
+    fn find_rocketmq_data(
+        &mut self,
+        table: &Table,
+        launch: Option<&RocketmqLaunch>,
+        in_store: Option<&Path>,
+    ) {
+        if table.contains_key("data_dir") || self.is_in_image {
+            return;
+        }
+        let broker = launch.filter(|it| it.part == RocketmqPart::Broker);
+        let usual = || Some(Path::new(&broker.and(std::env::var_os("HOME"))?).join("store"));
+        let store = in_store.and_then(Path::parent).map(PathBuf::from);
+        let found = store.or_else(usual);
+        let found = found.and_then(|store| OtherBroker::Rocketmq.data_in(&store));
+        self.other_data.extend(found);
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value};
 
 use super::launch::name_servers;
+use super::{ignored, lenient_json};
 use crate::foreign::KeyOutcome::{self, Omitted, Refused, Taken};
 use crate::foreign::regular_file::read_regular;
 use crate::foreign::{TranslatedKey, TranslatedSettings};
@@ -40,6 +41,8 @@ pub struct ProxyFile {
 /// What the file says about the proxy's own work.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct ProxyOptions {
+    /// `None` if no file was read.
+    pub file: Option<PathBuf>,
     pub remoting_port: Option<u16>,
     /// The host in the routes of remoting clients. `None`: the address that a client has dialled.
     pub remoting_host: Option<ListenHost>,
@@ -81,23 +84,28 @@ impl ProxyFile {
             path: path.into(),
             source,
         })?;
-        let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        let fields: Map<String, Value> = serde_json::from_slice(json).map_err(|error| {
+        let text = String::from_utf8_lossy(&bytes);
+        let json = lenient_json::standard(text.trim_start_matches('\u{feff}'));
+        let fields: Map<String, Value> = serde_json::from_str(&json).map_err(|error| {
             // The error's own text could quote a password.
             let message = format!("line {}: it must be a JSON object", error.line());
             let path = path.into();
             ConfigError::Syntax { path, message }
         })?;
         let (mut file, mut found) = (ProxyFile::default(), TranslatedSettings::default());
+        file.options.file = Some(path.into());
+        let fields = fields
+            .iter()
+            .map(|(written, value)| (written, ignored::proxy_key(written), value));
         // The meaning of the switch depends on the credentials.
-        let (switch, others): (Vec<_>, Vec<_>) = fields.iter().partition(|it| it.0 == SIGNING_KEY);
-        for (key, value) in others.into_iter().chain(switch) {
+        let (switch, others): (Vec<_>, Vec<_>) = fields.partition(|it| it.1 == SIGNING_KEY);
+        for (written, key, value) in others.into_iter().chain(switch) {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), String::from);
             found.keys.push(TranslatedKey {
                 place: path.display().to_string(),
-                key: key.escape_debug().take(SHOWN_CHARS_MAX).collect(),
+                key: written.escape_debug().take(SHOWN_CHARS_MAX).collect(),
                 outcome: file.take(key, &text).unwrap_or_else(Refused),
             });
         }
@@ -131,10 +139,10 @@ impl ProxyFile {
                 self.options.inner = Some(inner);
                 "the proxy's own user at the brokers"
             }
-            SIGNING_KEY if text == "true" && self.options.inner.is_none() => {
+            SIGNING_KEY if is_on(text)? && self.options.inner.is_none() => {
                 return Ok(Omitted(format!("it needs {INNER_KEY}")));
             }
-            SIGNING_KEY if text == "true" => {
+            SIGNING_KEY if is_on(text)? => {
                 self.options.signs_for_clients = true;
                 "the user for trusted clients without credentials"
             }
@@ -150,19 +158,33 @@ impl ProxyFile {
                 self.broker_file = Some(text.into()).filter(|_| !text.is_empty());
                 "the broker's file, if the broker runs in this process"
             }
-            _ if ACCESS_KEYS.contains(&key) && text != "false" => {
+            _ if ACCESS_KEYS.contains(&key) && is_on(text)? => {
                 self.access_key = Some(key.into());
                 self.options.needs_permissions |= key != "authenticationEnabled";
                 "a demand for the credentials of the proxy's clients"
             }
-            "tlsTestModeEnable" if text != "true" => {
+            "tlsTestModeEnable" if !is_on(text)? => {
                 return Err(
                     "set tls.certificate and tls.key for this process, and remove this key".into(),
                 );
             }
+            _ if ACCESS_KEYS.contains(&key)
+                || [SIGNING_KEY, "tlsTestModeEnable"].contains(&key) =>
+            {
+                "the default, which needs no setting"
+            }
             _ => return Ok(super::proxy_key_outcome(key, text)),
         };
         Ok(Taken(taken.into()))
+    }
+}
+
+/// The truth values of fastjson.
+fn is_on(text: &str) -> Result<bool, String> {
+    match &*text.to_ascii_lowercase() {
+        "true" | "1" | "t" | "y" => Ok(true),
+        "false" | "0" | "f" | "n" => Ok(false),
+        _ => Err("it must be true or false".into()),
     }
 }
 
@@ -185,7 +207,15 @@ fn ports_are_taken_and_no_safeguard_is_dropped() {
     assert!(file.access_key.is_some() && options.needs_permissions && options.signs_for_clients);
     assert_eq!(options.inner.as_ref().unwrap().secret_key, "sesame");
     assert!(!format!("{file:?}").contains("sesame"));
+    let file = read("{\n// Taken.\nGrpc_Server_Port: 9081, 'enableAcl': 'Y',\n}").unwrap();
+    assert!(file.grpc_port == Some(9081) && file.options.needs_permissions);
+    read(r#"{"aclEnable": 0, "colour": 1, "tlsTestModeEnable": "TRUE"}"#).unwrap();
     for (text, error) in [
+        (r#"{"enableACL": "on"}"#, "must be true or false"),
+        (r#"{"authenticationEnable": true}"#, "may concern security"),
+        (r#"{"autenticationEnabled": true}"#, "may concern security"),
+        (r#"{"authorizationProvider": "com.shop.Rules"}"#, "no Java"),
+        (r#"{"tls.server.mode": "enforcing"}"#, "JAVA_OPT_EXT"),
         (
             r#"{"innerClientAuthenticationCredentials": "ops"}"#,
             "accessKey and secretKey",

@@ -8,6 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use super::file::BrokerConfFile;
+use crate::other_data::OtherBroker;
 use crate::{BrokerConfig, ConfigError, ListenersConfig, ReplicationRole, ServerConfig};
 
 /// A link beside [`OWN_FOLDER`], to `NAME:PORT`. Only one broker can create it, and it is never half written.
@@ -73,34 +74,9 @@ pub fn claim_store(config: &ServerConfig) -> bool {
     claimed.is_err_and(|error| error.kind() == std::io::ErrorKind::AlreadyExists)
 }
 
-/// `storePathCommitLog` may name another folder for the messages, but the other two are always here.
-pub(crate) fn has_rocketmq_data(folder: &Path) -> bool {
-    let has_entries = |name: &str| {
-        let mut entries = folder.join(name).read_dir().into_iter().flatten().flatten();
-        entries.any(|it| !it.file_name().to_string_lossy().starts_with(OWN_FOLDER))
-    };
-    has_entries("commitlog")
-        || has_entries("consumequeue")
-        || folder.join("config/topics.json").exists()
-}
-
-/// Refuses to begin with an empty directory in RocketMQ's store: the operator would expect its messages. `place` is
-/// that of `storePathRootDir`.
-pub(super) fn check_store(data_dir: &Path, place: &str) -> Result<(), ConfigError> {
-    match data_dir.parent().filter(|root| has_rocketmq_data(root)) {
-        Some(root) if !data_dir.exists() => Err(ConfigError::Value(format!(
-            "{place}: storePathRootDir is refused: {} has RocketMQ's data, which Troika neither reads nor changes. To \
-             start without those messages and topics, name another directory, or create {}",
-            root.display(),
-            data_dir.display()
-        ))),
-        Some(_) | None => Ok(()),
-    }
-}
-
 /// Refuses RocketMQ's store as a new data directory. Some files of both have the same names.
 pub(crate) fn check_data_dir(data_dir: &Path) -> Result<(), ConfigError> {
-    match has_rocketmq_data(data_dir) && !data_dir.join("node").exists() {
+    match OtherBroker::Rocketmq.data_in(data_dir).is_some() && !data_dir.join("node").exists() {
         true => Err(ConfigError::Value(format!(
             "data_dir: {} has RocketMQ's data, which Troika cannot read; name another directory",
             data_dir.display()

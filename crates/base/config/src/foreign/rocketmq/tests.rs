@@ -351,14 +351,18 @@ fn the_store_of_rocketmq_is_never_taken_for_ours() {
     fs::create_dir(root.join("commitlog")).unwrap();
     assert_eq!(load(&conf, "").unwrap().data_dir.0, root.join("troika"));
     fs::write(root.join("commitlog/00000000000000000000"), "theirs").unwrap();
-    assert!(load(&conf, "").unwrap_err().contains("has RocketMQ's data"));
+    let start = |own: &str| load(&conf, own).unwrap().check_other_data();
+    let refusal = start("").unwrap_err().to_string();
+    assert!(refusal.contains("has RocketMQ's data") && refusal.contains("on a copy"));
+    start("start_empty = true").unwrap();
     assert!(
         load("", &format!("data_dir = {root:?}"))
             .unwrap_err()
             .contains("has RocketMQ's data")
     );
-    load(&conf, "data_dir = 'own'").unwrap();
+    start("data_dir = 'own'").unwrap();
     fs::create_dir(root.join("troika")).unwrap();
+    start("").unwrap();
     assert_eq!(load(&conf, "").unwrap().data_dir.0, root.join("troika"));
 }
 

@@ -189,22 +189,37 @@ impl RocketmqTls {
             (TEST_MODE, "false") => {
                 Taken("the switch for the certificates that the other keys name".into())
             }
-            ("useTLS" | "tls.enable" | TEST_MODE, _) => Refused("it must be true or false".into()),
+            (
+                "useTLS"
+                | "tls.enable"
+                | TEST_MODE
+                | "tls.server.authClient"
+                | "tls.client.authServer",
+                _,
+            ) if word != "true" => Refused("it must be true or false".into()),
+            (CLIENT_AUTH, _) if !asks_clients => {
+                Refused("it must be none, optional or require".into())
+            }
+            (CLIENT_AUTH, "require") if !self.has_certificates() || !has_authorities => {
+                Refused(format!(
+                    "it needs {TEST_MODE}=false, and Troika does not trust Java's authorities; name yours in \
+                     {AUTHORITIES}"
+                ))
+            }
             _ if !self.has_certificates() => {
                 Omitted(format!("as in RocketMQ, it needs {TEST_MODE}=false"))
             }
             ("tls.server.certPath", _) => set("tls.certificate", value.into()),
             ("tls.server.keyPath", _) => set("tls.key", value.into()),
             ("tls.server.keyPassword", _) => set("tls.key_password", value.into()),
-            (CLIENT_AUTH, _) if asks_clients && !has_authorities && verifies_clients => Refused(
-                format!("Troika does not trust Java's authorities; name yours in {AUTHORITIES}"),
-            ),
-            (CLIENT_AUTH, _) if asks_clients && !has_authorities => Omitted(format!(
+            (CLIENT_AUTH, _) if !has_authorities && verifies_clients => Refused(format!(
+                "Troika does not trust Java's authorities; name yours in {AUTHORITIES}"
+            )),
+            (CLIENT_AUTH, _) if !has_authorities => Omitted(format!(
                 "as in RocketMQ, any certificate would do; set {AUTHORITIES}"
             )),
             (CLIENT_AUTH, "require") => set("tls.require_client_certificate", true.into()),
-            (CLIENT_AUTH, "optional") => Taken("tls.client_ca".into()),
-            (CLIENT_AUTH, _) => Refused("it must be none, optional or require".into()),
+            (CLIENT_AUTH, _) => Taken("tls.client_ca".into()),
             (AUTHORITIES | "tls.server.authClient", _) if !asks_clients => {
                 Omitted(format!("as in RocketMQ, it needs {CLIENT_AUTH}=require"))
             }

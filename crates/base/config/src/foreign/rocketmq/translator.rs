@@ -441,7 +441,7 @@ impl BrokerConfTranslator<'_> {
     }
 }
 
-/// RocketMQ ignores such a key. It is refused if the operator most likely relies on it for a promise.
+/// RocketMQ ignores such a key. It is refused if the operator most likely relies on it for a promise, or for security.
 pub(super) fn unknown(key: &str, value: &str) -> KeyOutcome {
     // A Chinese keyboard has other signs for `=` and `:`.
     let (name, value) = match key.split_once(['＝', '：']) {
@@ -449,8 +449,12 @@ pub(super) fn unknown(key: &str, value: &str) -> KeyOutcome {
         Some((name, _)) => (name, value),
         None => (key, value),
     };
+    let may_restrict = ignored::may_be_safeguard(name);
     let Some(meant) = ignored::suggestion(name) else {
-        return Omitted("RocketMQ has no such key".into());
+        return match may_restrict {
+            true => Refused(ignored::UNKNOWN_SAFEGUARD.into()),
+            false => Omitted("RocketMQ has no such key".into()),
+        };
     };
     let why = match meant == name {
         true => format!("write {meant}= with the sign of ASCII"),
@@ -458,7 +462,9 @@ pub(super) fn unknown(key: &str, value: &str) -> KeyOutcome {
     };
     match promise(meant, value) {
         _ if tls::demands_more(meant, value) => Refused(why),
-        Some(Ok(ConfPromise::Nothing | ConfPromise::Impossible(_))) | None => Omitted(why),
+        Some(Ok(ConfPromise::Nothing)) => Omitted(why),
+        _ if may_restrict || ignored::may_be_safeguard(meant) => Refused(why),
+        Some(Ok(ConfPromise::Impossible(_))) | None => Omitted(why),
         Some(_) => Refused(why),
     }
 }

@@ -257,6 +257,42 @@ fn a_console_with_https_alone_needs_tls_and_its_certificates() {
 }
 
 #[test]
+fn a_safeguard_of_the_console_is_understood_or_stops_the_start() {
+    let beans = |property: &str| {
+        format!(
+            "<beans><bean class='org.eclipse.jetty.ServerConnector'><constructor-arg ref='tls'/></bean>\
+             <bean id='tls' class='org.eclipse.jetty.SslContextFactory'><property name='keyStorePath' value='/k'/>\
+             <property {property}/></bean></beans>"
+        )
+    };
+    let found = config(
+        XML,
+        &[("jetty.xml", &beans("name='NeedClientAuth' value='yes'"))],
+    );
+    let mut sections = found.tls.of_listeners();
+    assert!(sections.any(|(_, it)| it.require_client_certificate));
+    for (property, error) in [
+        ("name='needClientAuth' value='need'", "true or false"),
+        ("name='needClientAuht' value='true'", "mean needClientAuth?"),
+        ("name='dataConstraint' value='TLS'", "1 or 2"),
+    ] {
+        let found = refusal(XML, &[("jetty.xml", &beans(property))]);
+        assert!(found.contains(error), "{found}");
+    }
+    const PROPERTIES: &str = "jetty-spring.properties";
+    let denial = "<restrict><deny><mbean><name>a:b=c</name><operaton>stop</operaton></mbean></deny></restrict>";
+    for (name, text, error) in [
+        (PROPERTIES, "httpsEnabled=sure", "true or false"),
+        (PROPERTIES, "httpsEnable=true", "mean httpsEnabled?"),
+        (PROPERTIES, "jetty.http.hots=::1", "mean jetty.http.host?"),
+        ("jolokia-access.xml", denial, "<operaton>"),
+    ] {
+        let found = refusal(XML, &[("jetty.xml", SPRING), (name, text)]);
+        assert!(found.contains(error), "{found}");
+    }
+}
+
+#[test]
 fn jettys_own_files_name_the_domain_and_the_roles() {
     let security = "<Configure><New class='x.JAASLoginService'><Set name='loginModuleName'>web</Set></New>\
         <New class='x.InetAccessHandler'><Call class='x.Constraint' name='from'><Item>staff</Item>\

@@ -238,3 +238,17 @@ fn plugins_that_keep_messages_keep_them_here() {
             .contains("Strategy of <kahaDB> is taken as fulfilled")
     }));
 }
+
+#[test]
+fn a_switch_for_security_that_is_not_understood_stops_the_start() {
+    for (uri, error) in [
+        ("ssl://h:1?needClientAuth=yes", "must be true or false"),
+        ("ssl://h:1?needClientAuht=true", "does not know"),
+        ("tcp://h:1?needClientAuth=true", "has no TLS"),
+        ("tcp://h:1?sslEnabled=true", "does not know"),
+    ] {
+        let found = refusal(&with_connectors(&[uri], STORES), &[]);
+        assert!(found.contains(error), "{found}");
+    }
+    assert!(refusal("<broker populateJMSXUserIDs='true'/>", &[]).contains("does not know"));
+}

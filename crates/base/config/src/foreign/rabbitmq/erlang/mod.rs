@@ -8,7 +8,6 @@ pub(super) mod external_term;
 mod ldap;
 pub(super) mod oauth;
 pub(super) mod shovels;
-mod strays;
 pub(crate) mod terms;
 
 use std::net::Ipv6Addr;
@@ -236,10 +235,7 @@ fn add_setting(
     let mut replaces = oauth::replaced_by(&key).unwrap_or_else(|| vec![key]);
     // The listed nodes are no part of that setting.
     replaces.retain(|key| key != "cluster_formation");
-    let (is_harmless, mut outcomes) = (
-        strays::is_no_safeguard(application, name),
-        outcomes.into_iter(),
-    );
+    let mut outcomes = outcomes.into_iter();
     lines.extend(found.into_iter().map(|(key, line, value)| ConfLine {
         place: place(line),
         key,
@@ -247,7 +243,6 @@ fn add_setting(
         syntax: LineSyntax::Erlang {
             replaces: std::mem::take(&mut replaces),
             is_plain: value.is_some(),
-            is_harmless,
         },
         value: value.unwrap_or_default(),
     }));

@@ -347,7 +347,7 @@ mod tests {
                 ),
                 "1883 15675",
             ),
-            ("mqtt.alow_anonymous = false\nmqtt.listeners.tcp.1 = 7".into(), ""),
+            ("mqtt.exchang = a\nmqtt.listeners.tcp.1 = 7".into(), ""),
             ("auth_mechanisms.1 = EXTERNAL".into(), ""),
             ("auth_mechanisms.1 = EXTERNAL\nmqtt.vhost = a".into(), "1883 15675"),
         ] {

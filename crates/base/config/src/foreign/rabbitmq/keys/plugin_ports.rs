@@ -5,8 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use toml::{Table, Value};
 
 use super::{
-    ConfLine, ConfTranslator, KeyOutcome, KeyResult, mqtt, omitted, stream, without_effect,
+    ConfLine, ConfTranslator, KeyOutcome, KeyResult, ignored, is_on, mqtt, omitted, stream,
+    without_effect,
 };
+use crate::spelling::may_be_safeguard;
 use crate::{FurtherPort, ListenHost, ListenerName};
 
 pub(super) const BIND_OF: &str = "listeners.bind_of";
@@ -115,15 +117,22 @@ impl<'a> ConfTranslator<'a> {
         }
     }
 
-    /// Turns the refusal of a key of MQTT or streams into closed ports.
+    /// Turns the refusal of a key of MQTT or streams into closed ports. A safeguard that Troika does not understand
+    /// stays refused.
     pub(super) fn soften_for_plugin(
         &mut self,
         outcome: KeyOutcome,
         line: &'a ConfLine,
     ) -> KeyOutcome {
         let ports = [mqtt::ports_of(&line.key), stream::ports_of(&line.key)].concat();
+        let is_unknown = outcome == ignored::unknown() || outcome == ignored::of_erlang(&line.key);
+        let is_unreadable = matches!(
+            (&outcome, is_on(&line.value)),
+            (KeyOutcome::Refused(why), Err(unreadable)) if why.starts_with(&unreadable)
+        );
+        let stops = (is_unknown || is_unreadable) && may_be_safeguard(&line.key);
         match (outcome, ports) {
-            (KeyOutcome::Refused(why), ports) if !ports.is_empty() => {
+            (KeyOutcome::Refused(why), ports) if !ports.is_empty() && !stops => {
                 self.closed_ports
                     .extend(ports.iter().map(|port| (*port, line)));
                 KeyOutcome::Omitted(format!(

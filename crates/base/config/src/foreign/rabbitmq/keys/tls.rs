@@ -245,12 +245,9 @@ impl<'a> ConfTranslator<'a> {
             "password" if self.value("amqp_client.ssl_options.password").is_some() => {
                 omitted("all bridges have the password of amqp_client.ssl_options")
             }
-            _ => match self.take_client_tls(name, line) {
-                Ok(outcome @ (KeyOutcome::Taken(_) | KeyOutcome::Omitted(_))) => Ok(outcome),
-                Ok(_) => {
-                    omitted("bridges have only the options in [bridges.tls] and in their URIs")
-                }
-                Err(why) => omitted(&why),
+            _ => match self.take_client_tls(name, line)? {
+                outcome @ (KeyOutcome::Taken(_) | KeyOutcome::Omitted(_)) => Ok(outcome),
+                _ => omitted("bridges have only the options in [bridges.tls] and in their URIs"),
             },
         }
     }

@@ -94,6 +94,26 @@ fn a_demand_that_cannot_be_met_stops_the_start() {
 }
 
 #[test]
+fn a_switch_for_security_that_is_not_understood_stops_the_start() {
+    for line in [
+        "enableAcl=true",
+        "enableAuthentication=true",
+        "autorizationEnabled=true",
+        "sslEnabled=true",
+        "bindAdress=127.0.0.1",
+        "brokerPermision=4",
+        "enableAllTopicLists=false",
+        "tls.server.trustCertPth=/ca",
+        "tls.client.authServer=yes",
+        "tls.server.need.client.auth=required",
+        "tls.server.need.client.auth=require",
+    ] {
+        assert!(load(line, "").is_err(), "{line}");
+    }
+    load("aclEnabled=false\nlistenPrt=1\ncolour=red", "").unwrap();
+}
+
+#[test]
 fn a_broker_verifies_its_name_servers_if_rocketmq_would() {
     let verifying = "-Dtls.enable=true -Dtls.client.authServer=true -Dtls.client.trustCertPath=/ca";
     for (mode, expected) in [

@@ -1,0 +1,218 @@
+//! Remembers where the settings of a data directory came from, so that a missing file is no order.
+//!
+//! Without its settings, a server deletes their users, shortens the retention, and lets the default users in. So each
+//! start and each reload writes the names of its sources into the data directory, and backups copy that record.
+//!
+//! | the last start had | the next one needs |
+//! |---|---|
+//! | a `troika.toml` | one, at any path |
+//! | a file of another broker | one of that broker, or a `troika.toml` that is new or has other keys, as after an import |
+//! | only variables | any of the variables that count, or any file |
+//!
+//! Invariant: the record has names, and no values.
+//!
+//! Caveat: a file with other content is an order, even if the operator has named the wrong one. Release 0.6.0 wrote no
+//! record, so the server looks at the stored users of such data instead.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::foreign::KeyOutcome;
+use crate::keys::is_within;
+use crate::user::USER_VARIABLES;
+use crate::{ConfigError, ServerConfig, key_of_variable};
+
+/// The record, in the data directory.
+pub const FILE: &str = "settings-used";
+
+/// The variables for these keys do not count. They name places and resources, or only open something.
+const UNCOUNTED_KEYS: [&str; 13] = [
+    "access.trust",
+    "activemq.file",
+    "cluster",
+    "data_dir",
+    "io_threads",
+    "limits",
+    "listeners",
+    "log",
+    "rabbitmq.file",
+    "rabbitmq.volume",
+    "rocketmq.file",
+    "standby",
+    "start_empty",
+];
+
+/// Whose syntax a file has.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum FileKind {
+    Troika,
+    Rabbitmq,
+    Activemq,
+    Rocketmq,
+    /// An `rmq-proxy.json`.
+    Proxy,
+}
+
+/// The sources of the settings of one start.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UsedSettings {
+    /// The first file of each kind, with its absolute path.
+    files: BTreeMap<FileKind, String>,
+    /// The keys in Troika's own file.
+    own_keys: Vec<String>,
+    variables: Vec<String>,
+}
+
+impl UsedSettings {
+    /// The sources of this configuration. `None` if a program has made it.
+    fn of(config: &ServerConfig) -> Option<UsedSettings> {
+        let (sources, foreign) = (config.sources.as_ref()?, &config.foreign);
+        let others = [
+            &config.rabbitmq.file,
+            &foreign.activemq_file,
+            &foreign.rocketmq_file,
+        ];
+        let own = Some(&config.file).filter(|file| !others.contains(file));
+        let proxy = config.proxy_launch().and_then(|it| it.proxy.file.as_ref());
+        let files = [
+            (FileKind::Troika, own.and_then(Option::as_ref)),
+            (FileKind::Rabbitmq, foreign.rabbitmq_file.as_ref()),
+            (FileKind::Activemq, foreign.activemq_file.as_ref()),
+            (FileKind::Rocketmq, foreign.rocketmq_file.as_ref()),
+            (FileKind::Proxy, proxy),
+        ];
+        let absolute = |file: &PathBuf| {
+            let path = std::path::absolute(file).unwrap_or_else(|_| file.clone());
+            path.to_string_lossy().into_owned()
+        };
+        let files = files
+            .into_iter()
+            .filter_map(|(kind, file)| Some((kind, absolute(file?))));
+        let counted = sources
+            .environment
+            .iter()
+            .filter(|(name, value)| !value.is_empty() && counts(config, name));
+        let mut variables = Vec::from_iter(counted.map(|(name, _)| name.clone()));
+        variables.sort();
+        Some(UsedSettings {
+            files: files.collect(),
+            own_keys: config.file_keys.iter().map(|it| (*it).into()).collect(),
+            variables,
+        })
+    }
+
+    fn read(data_dir: &Path) -> Result<Option<UsedSettings>, ConfigError> {
+        let path = data_dir.join(FILE);
+        let why = match fs::read(&path).map(|bytes| serde_json::from_slice(&bytes)) {
+            Ok(Ok(record)) => return Ok(Some(record)),
+            Ok(Err(error)) => error.to_string(),
+            // The start reports a directory that it cannot use.
+            Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(None),
+            Err(error) => error.to_string(),
+        };
+        Err(ConfigError::Value(format!(
+            "cannot read {}, which names the settings of the last start: {why}; if this start has the right \
+             settings, add --forget-settings once",
+            path.display()
+        )))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.variables.is_empty()
+    }
+
+    /// The files or variables of `self` without which a start with `next` is refused.
+    fn missing_in(&self, next: &UsedSettings, has_proxy: bool) -> Option<String> {
+        if self.files.is_empty() && !self.variables.is_empty() && next.is_empty() {
+            return Some(format!("the variables {}", self.variables.join(", ")));
+        }
+        let has_own = |used: &UsedSettings| used.files.contains_key(&FileKind::Troika);
+        let is_rewritten = has_own(next) && (!has_own(self) || self.own_keys != next.own_keys);
+        let is_needed = |kind: FileKind| match kind {
+            FileKind::Troika => true,
+            FileKind::Rabbitmq | FileKind::Activemq | FileKind::Rocketmq => !is_rewritten,
+            FileKind::Proxy => has_proxy,
+        };
+        let missing = self
+            .files
+            .iter()
+            .filter(|(kind, _)| is_needed(**kind) && !next.files.contains_key(*kind));
+        let paths = Vec::from_iter(missing.map(|(_, path)| path.as_str()));
+        (!paths.is_empty()).then(|| paths.join(" and "))
+    }
+
+    /// Refuses a start or a reload that lacks settings with which the data has run. Changes nothing.
+    pub fn check(config: &ServerConfig) -> Result<(), ConfigError> {
+        let Some(next) = UsedSettings::of(config).filter(|_| !config.forgets_settings) else {
+            return Ok(());
+        };
+        let last = UsedSettings::read(&config.data_dir.0)?.unwrap_or_default();
+        match last.missing_in(&next, config.proxy_launch().is_some()) {
+            Some(missing) => Err(refusal(config, &missing)),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`UsedSettings::check`], for data without a record. `traces` describes the settings that the data shows.
+    pub fn check_unrecorded(
+        config: &ServerConfig,
+        traces: impl FnOnce() -> Option<String>,
+    ) -> Result<(), ConfigError> {
+        let has_none = UsedSettings::of(config).is_some_and(|it| it.is_empty());
+        let is_open =
+            has_none && !config.forgets_settings && !config.data_dir.0.join(FILE).exists();
+        let traces = is_open.then(traces).flatten();
+        traces.map_or(Ok(()), |traces| Err(refusal(config, &traces)))
+    }
+
+    /// Records the sources of a configuration that is in effect. The caller has locked the data directory.
+    pub fn record(config: &ServerConfig) -> io::Result<()> {
+        let (data_dir, Some(used)) = (&config.data_dir.0, UsedSettings::of(config)) else {
+            return Ok(());
+        };
+        let is_known = match UsedSettings::read(data_dir) {
+            Ok(Some(last)) => last == used,
+            Ok(None) => used.is_empty() && !config.forgets_settings,
+            Err(_) => false,
+        };
+        if is_known {
+            return Ok(());
+        }
+        // The store removes leftovers with this ending.
+        let draft = data_dir.join(format!("{FILE}.tmp"));
+        let mut file = File::create(&draft)?;
+        file.write_all(&serde_json::to_vec(&used)?)?;
+        file.sync_all()?;
+        fs::rename(draft, data_dir.join(FILE))?;
+        File::open(data_dir)?.sync_all()
+    }
+}
+
+/// Whether a server may delete or open something without this variable. RabbitMQ's only give first values.
+fn counts(config: &ServerConfig, variable: &str) -> bool {
+    if let Some(key) = key_of_variable(variable) {
+        let is_listed = |listed: &&str| is_within(&key, listed);
+        return key.contains("retention") || !UNCOUNTED_KEYS.iter().any(is_listed);
+    }
+    let mut keys = config.foreign.keys.iter();
+    let is_taken = keys.any(|it| it.key == variable && matches!(it.outcome, KeyOutcome::Taken(_)));
+    USER_VARIABLES.contains(&variable) || variable.starts_with("ACTIVEMQ_") && is_taken
+}
+
+fn refusal(config: &ServerConfig, missing: &str) -> ConfigError {
+    ConfigError::Value(format!(
+        "{} last ran with {missing}, and these settings are missing now. Without them, the server could delete \
+         messages and users, or let others in. Give it the settings again, as with --config FILE, or start it once \
+         with --forget-settings",
+        config.data_dir.0.display()
+    ))
+}

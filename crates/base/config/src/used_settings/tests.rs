@@ -1,0 +1,104 @@
+//! Two starts on one data directory, with each kind of settings.
+
+use super::*;
+use crate::ConfigOverride;
+
+/// `sources` has a file for `--config`, and variables. `~` stands for the folder.
+fn load(dir: &Path, sources: &str) -> ServerConfig {
+    let sources = sources.replace('~', dir.to_str().unwrap());
+    let words = || sources.split_whitespace();
+    let file = words().find(|it| !it.contains('=')).map(|it| dir.join(it));
+    let variables = words().filter_map(|it| it.split_once('='));
+    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let (key, value) = ("data_dir", dir.join("data").to_str().unwrap().into());
+    ServerConfig::load(file.as_deref(), variables, [ConfigOverride { key, value }]).unwrap()
+}
+
+fn folder() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["data", "etc", "unmounted"] {
+        fs::create_dir(dir.path().join(name)).unwrap();
+    }
+    let naming = format!("rocketmq.file = {:?}", dir.path().join("broker.conf"));
+    for (name, text) in [
+        ("a.toml", "retention.hours = 720"),
+        ("b.toml", ""),
+        ("naming.toml", &naming),
+        ("etc/rabbitmq.conf", "# No key."),
+        ("activemq.xml", "<broker/>"),
+        ("broker.conf", "brokerName=a"),
+    ] {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    dir
+}
+
+#[test]
+fn a_start_needs_the_kinds_of_settings_that_the_last_one_had() {
+    const USER: &str = "TROIKA_USER=ann TROIKA_PASSWORD=sesame";
+    const MOUNTED: &str = "TROIKA__RABBITMQ__FILE=~/etc";
+    const UNMOUNTED: &str = "TROIKA__RABBITMQ__FILE=~/unmounted";
+    let both = format!("a.toml {MOUNTED}");
+    for (first, second, missing) in [
+        ("", "", None),
+        ("", "a.toml", None),
+        ("a.toml", "", Some("/a.toml")),
+        ("a.toml", USER, Some("/a.toml")),
+        ("a.toml", "broker.conf", Some("/a.toml")),
+        ("a.toml", "b.toml", None),
+        ("etc/rabbitmq.conf", "", Some("/rabbitmq.conf")),
+        ("etc/rabbitmq.conf", MOUNTED, None),
+        ("etc/rabbitmq.conf", "a.toml", None),
+        (MOUNTED, UNMOUNTED, Some("/rabbitmq.conf")),
+        (UNMOUNTED, "", None),
+        (&both, "a.toml", Some("/rabbitmq.conf")),
+        (&both, MOUNTED, Some("/a.toml")),
+        ("activemq.xml", "", Some("/activemq.xml")),
+        ("activemq.xml", "broker.conf", Some("/activemq.xml")),
+        ("broker.conf", "", Some("/broker.conf")),
+        ("naming.toml", "b.toml", None),
+        (USER, "", Some("TROIKA_USER")),
+        (USER, "TROIKA__LOG__LEVEL=warn", Some("TROIKA_USER")),
+        (USER, "b.toml", None),
+        ("TROIKA__RETENTION__HOURS=720", "", Some("__HOURS")),
+        ("TROIKA__RETENTION__HOURS=720", USER, None),
+        ("TROIKA__IO_THREADS=2 RABBITMQ_DEFAULT_USER=a", "", None),
+    ] {
+        let dir = folder();
+        UsedSettings::record(&load(dir.path(), first)).unwrap();
+        let mut next = load(dir.path(), second);
+        match (UsedSettings::check(&next), missing) {
+            (Ok(()), None) => {}
+            (Err(error), Some(name)) if error.to_string().contains(name) => {}
+            (found, _) => panic!("{first:?}, then {second:?}: {found:?}"),
+        }
+        let record = fs::read_to_string(dir.path().join("data").join(FILE));
+        assert!(!record.unwrap_or_default().contains("sesame"));
+        next.forgets_settings = true;
+        UsedSettings::check(&next).unwrap();
+        UsedSettings::record(&next).unwrap();
+        UsedSettings::check(&load(dir.path(), second)).unwrap();
+    }
+}
+
+#[test]
+fn traces_count_only_without_a_record_and_without_settings() {
+    let dir = folder();
+    let passes = |config: &ServerConfig| {
+        UsedSettings::check_unrecorded(config, || Some("users".into())).is_ok()
+    };
+    let mut bare = load(dir.path(), "");
+    assert!(!passes(&bare) && passes(&load(dir.path(), "b.toml")));
+    bare.forgets_settings = true;
+    assert!(passes(&bare));
+    UsedSettings::record(&bare).unwrap();
+    assert!(passes(&load(dir.path(), "")));
+}
+
+#[test]
+fn a_damaged_record_is_no_permission() {
+    let dir = folder();
+    fs::write(dir.path().join("data").join(FILE), "{").unwrap();
+    let error = UsedSettings::check(&load(dir.path(), "")).unwrap_err();
+    assert!(error.to_string().contains("--forget-settings"), "{error}");
+}

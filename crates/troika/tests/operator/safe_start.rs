@@ -1,0 +1,150 @@
+//! A start without the settings of the data, and one beside the data of another broker.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use config::used_settings::FILE;
+use rustix::process::Signal;
+
+use crate::backup::shell;
+use crate::control::done;
+use crate::server::{OperatorServer, command, refusal};
+
+const SHOP: &str = "[[users]]\nname = 'the-shop'\npassword = 'sesame'\n";
+
+fn write(dir: &Path, name: &str, text: &str) {
+    fs::create_dir_all(dir.join(name).parent().unwrap()).unwrap();
+    fs::write(dir.join(name), text).unwrap();
+}
+
+fn serve(dir: &Path, flags: &[&str]) -> Command {
+    let mut command = command(dir);
+    command.args(flags);
+    command
+}
+
+fn started(dir: &Path, flags: &[&str]) -> OperatorServer {
+    let mut server = OperatorServer::start(dir, "log", flags);
+    server.ready();
+    server
+}
+
+fn has_shop(dir: &Path) -> bool {
+    done(dir, "list users").contains("the-shop")
+}
+
+#[test]
+fn data_is_not_served_without_its_file_until_the_flag_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    write(dir, "shop.toml", SHOP);
+    let mut server = started(dir, &["--config", "shop.toml"]);
+    // A standby finds out before it has to take over.
+    assert!(refusal(serve(dir, &["--standby"])).contains("/shop.toml"));
+    server.process.end();
+    let said = refusal(command(dir));
+    assert!(said.contains("/shop.toml") && said.contains("--forget-settings"));
+    for (flags, is_kept) in [
+        (&["--config", "shop.toml"][..], true),
+        (&["--forget-settings"], false),
+        (&[], false),
+    ] {
+        let mut server = started(dir, flags);
+        assert_eq!(has_shop(dir), is_kept, "{flags:?}");
+        server.process.end();
+    }
+}
+
+#[test]
+fn a_reload_records_a_new_file_and_takes_a_missing_one_for_no_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut server = started(dir, &[]);
+    write(dir, "troika.toml", SHOP);
+    server.process.signal(Signal::HUP);
+    server.says("configuration loaded");
+    fs::remove_file(dir.join("troika.toml")).unwrap();
+    server.process.signal(Signal::HUP);
+    server.says("the configuration stays as it is");
+    assert!(has_shop(dir));
+    server.process.end();
+    assert!(refusal(command(dir)).contains("/troika.toml"));
+}
+
+#[test]
+fn a_restored_backup_needs_the_settings_of_its_server() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    write(dir, "long.toml", "retention.hours = 720");
+    let mut server = started(dir, &["--config", "long.toml"]);
+    done(dir, "backup monday");
+    done(dir, "backup salvaged --salvage");
+    shell(dir, "\"$0\" backup - --data-dir data > monday.tar");
+    server.process.end();
+    for source in ["monday", "salvaged", "monday.tar", "data"] {
+        let restored = format!("of-{source}");
+        let restore = format!("\"$0\" restore {source} --data-dir {restored}");
+        shell(dir, &restore);
+        let said = refusal(serve(dir, &["--data-dir", &restored]));
+        assert!(said.contains("/long.toml"), "{source}: {said}");
+    }
+}
+
+#[test]
+fn data_without_a_record_shows_its_settings_by_its_users() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    crate::upgrade::copy(&crate::upgrade::fixture("e13c1b2e/data"), &dir.join("data"));
+    let said = refusal(command(dir));
+    assert!(said.contains("settings that define the user"), "{said}");
+    assert!(!dir.join("data").join(FILE).exists());
+    started(dir, &["--forget-settings"]).process.end();
+    started(dir, &[]).process.end();
+}
+
+#[test]
+fn a_missing_file_of_accounts_deletes_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    write(dir, "troika.toml", "plain_acl.files = 'acl.yml'");
+    let accounts = "accounts: [{accessKey: the-shop, secretKey: open-sesame}]";
+    write(dir, "acl.yml", accounts);
+    let mut server = started(dir, &[]);
+    fs::remove_file(dir.join("acl.yml")).unwrap();
+    server.says("accounts stay as they are");
+    assert!(has_shop(dir));
+    server.process.end();
+    assert!(refusal(command(dir)).contains("no file is at acl.yml"));
+    write(dir, "acl.yml", "accounts:");
+    let _server = started(dir, &[]);
+    assert!(!has_shop(dir));
+}
+
+#[test]
+fn no_command_starts_empty_in_the_place_of_another_broker() {
+    let xml = "<broker><persistenceAdapter><kahaDB directory='${activemq.data}/kahadb'/></persistenceAdapter></broker>";
+    let node = "mnesia/rabbit@old/rabbit_serial";
+    for (line, theirs, broker) in [
+        ("rabbitmq-server", node, "RabbitMQ"),
+        ("rabbitmq-server -detached", node, "RabbitMQ"),
+        ("activemq start", "data/kahadb/db.data", "ActiveMQ"),
+        ("activemq console", "data/kahadb/db-1.log", "ActiveMQ"),
+        ("mqbroker", "store/commitlog/0", "RocketMQ"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        write(dir, theirs, "theirs");
+        write(dir, "conf/activemq.xml", xml);
+        // The first refusal leaves nothing that counts as an order.
+        for _ in 0..2 {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+            command.current_dir(dir).args(line.split(' '));
+            command.env("RABBITMQ_MNESIA_BASE", dir.join("mnesia"));
+            command.env("HOME", dir);
+            let said = refusal(command);
+            let advice = format!("{broker} can run on a copy");
+            assert!(said.contains(&advice), "{line}: {said}");
+        }
+    }
+}
