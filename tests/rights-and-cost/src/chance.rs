@@ -31,6 +31,8 @@ pub const STREAMS: [&str; 4] = [
 pub const SUPER_STREAMS: [&str; 3] = ["shop-u-public", "bank-u-private", "late-u-public"];
 pub const GROUPS: [&str; 3] = ["shop-g-public", "bank-g-private", "late-g-public"];
 pub const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
+/// Takes the poison messages of [`DEAD_LETTERS`].
+pub const LAST_RESORT: &str = "amq.dead-letters";
 /// It takes the messages of [`UPSTREAM_QUEUE`] in the other virtual host.
 pub const FEDERATED_QUEUE: &str = "shop.federated.public";
 pub const UPSTREAM_QUEUE: &str = "news.public";

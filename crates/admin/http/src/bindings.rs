@@ -97,7 +97,7 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>> {
     for scope in request.scopes()? {
         found.extend(
             scope
-                .queues()
+                .client_queues()
                 .map(|it| ListedBinding::of_queue(request, scope, it)),
         );
         found.extend(
@@ -116,7 +116,7 @@ pub(super) fn from_exchange(request: &ApiRequest) -> ApiResult<RowList<RabbitBin
     let found = match (name, scope.address(name)) {
         ("", _) => Vec::from_iter(
             scope
-                .queues()
+                .client_queues()
                 .map(|it| ListedBinding::of_queue(request, scope, it)),
         ),
         (_, Some(exchange)) => {

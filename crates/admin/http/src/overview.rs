@@ -87,7 +87,7 @@ fn object_totals(request: &ApiRequest) -> Result<ObjectTotals, ApiError> {
         group_members: Some(clients.group_members).filter(|count| *count > 0),
         queues: scopes
             .iter()
-            .map(|scope| scope.queues().count())
+            .map(|scope| scope.client_queues().count())
             .sum::<usize>(),
         exchanges: exchanges.filter(|address| is_exchange(address)).count(),
     })

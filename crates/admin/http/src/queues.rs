@@ -40,7 +40,7 @@ fn list_where(
         .is_some_and(|field| STATUS_FIELDS.contains(&field));
     let queues = request.scopes()?.into_iter().flat_map(|scope| {
         let vhost = request.vhost_name(scope);
-        scope.queues().map(move |queue| (vhost, queue))
+        scope.client_queues().map(move |queue| (vhost, queue))
     });
     let samples = RequestedSamples::of(request)?;
     let rows_of = |slice: &[&(&str, &Arc<Queue>)], samples| {

@@ -126,7 +126,11 @@ impl Statistics {
         let (begun, mut sum) = (Instant::now(), [0; QUEUE_COUNTERS]);
         let (pauses, begun_at) = (&node.control.pauses, handle.ask(TakeTime)?);
         let scopes = topology.namespaces().map(|one| topology.scope(one.id));
-        let queues = Vec::from_iter(scopes.flat_map(|scope| scope.queues()).map(|it| it.id));
+        let queues = Vec::from_iter(
+            scopes
+                .flat_map(|scope| scope.client_queues())
+                .map(|it| it.id),
+        );
         for slice in queues.chunks(SLICE_MAX) {
             let reports = handle.ask(ReportQueues(slice.to_vec()))?;
             let (now, at) = (handle.ask(TakeTime)?, Instant::now());
@@ -416,7 +420,7 @@ impl Statistics {
     /// The fields of the overview that count messages. Samples are for users who may see all.
     pub fn totals(&self, request: &ApiRequest) -> Result<(QueueTotals, MessageStats), ApiError> {
         let scopes = request.scopes_of(request.user.is_monitoring());
-        let queues = scopes.iter().flat_map(|scope| scope.queues());
+        let queues = scopes.iter().flat_map(|scope| scope.client_queues());
         let (mut totals, mut messages) = self.queue_sums(queues.map(|queue| queue.id));
         if request.user.is_monitoring() {
             locked(&self.totals).replace(request, &mut totals, &mut messages)?;

@@ -44,7 +44,7 @@ fn rows(
     let rows = vhost_rows(&request.handle, &vhosts)?;
     let statistics = &request.node.statistics;
     let rows = rows.into_iter().zip(vhosts).map(|(vhost, namespace)| {
-        let queues = request.topology.scope(namespace.id).queues();
+        let queues = request.topology.scope(namespace.id).client_queues();
         let queues: Vec<_> = queues.map(|queue| queue.id).collect();
         let (mut totals, mut message_stats) = statistics.queue_sums(queues.iter().copied());
         if let Some(samples) = samples {

@@ -1,12 +1,92 @@
 //! Dead letters: finding them, sending them back, and what keeps them where they are.
 
+use std::path::Path;
+
 use serde_json::json;
 
+use crate::bridges::add_user;
 use crate::control::{bench, done, fails, fields, json as shown};
 use crate::holding_consumer::{HoldingConsumer, listener};
 use crate::http::{GUEST, call, start};
 use crate::messages::{declare, ids, publish, ready, reject, reject_from};
 use crate::waiting::until;
+
+/// Sends a message, and lets its consumer fail until it has left the queue.
+fn poison(dir: &Path, queue: &str, failures: u64) {
+    done(dir, &format!("send queue://{queue} --body poison"));
+    for _ in 0..failures {
+        drop(HoldingConsumer::hold(dir, queue, 1));
+    }
+    until("the message has left", || {
+        let queue = shown(dir, &format!("queue show {queue}"));
+        queue["queue"]["ready"] == 0 && queue["queue"]["unacknowledged"] == 0
+    });
+}
+
+#[test]
+fn the_default_delivery_limit_keeps_its_messages_for_the_operator() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    let declare = "queue declare --argument x-queue-type=quorum";
+    done(dir, &format!("{declare} jobs"));
+    done(
+        dir,
+        &format!("{declare} set --argument x-delivery-limit=20"),
+    );
+    let policy =
+        r#"{"pattern": ".*", "definition": {"message-ttl": 1}, "apply-to": "classic_queues"}"#;
+    assert_eq!(
+        call(api, GUEST, "PUT", "/policies/%2F/all", policy).status,
+        201
+    );
+    poison(dir, "set", 21);
+    poison(dir, "jobs", 21);
+
+    // RabbitMQ's tools see only the declared queues.
+    let listed = call(api, GUEST, "GET", "/queues", "").body;
+    let exported = call(api, GUEST, "GET", "/definitions", "").body;
+    for text in [listed, exported, done(dir, "rabbitmqctl list_queues")] {
+        assert!(
+            text.contains("jobs") && !text.contains("amq.dead-letters"),
+            "{text}"
+        );
+    }
+    // A pattern that matches its name does not open the messages of other queues.
+    let ann = add_user(api, "ann", "management", "^amq");
+    let get = r#"{"ackmode": "ack_requeue_false", "count": 1, "encoding": "auto"}"#;
+    let refused = call(api, &ann, "POST", "/queues/%2F/amq.dead-letters/get", get);
+    assert!(
+        refused.status >= 400 && refused.body.contains("refused"),
+        "{}",
+        refused.body
+    );
+    let listed = call(api, &ann, "GET", "/troika/dead-letters", "");
+    assert!(
+        listed.status == 200 && !listed.body.contains("jobs"),
+        "{}",
+        listed.body
+    );
+
+    server.process.kill();
+    let (mut server, _) = start(dir);
+    let listed = shown(dir, "dead-letters list");
+    let rows = listed.as_array().unwrap().iter();
+    let rows =
+        Vec::from_iter(rows.map(|row| fields(row, "queue dead_lettered_in reason messages")));
+    assert_eq!(
+        json!(rows),
+        json!([["amq.dead-letters", "jobs", "delivery_limit", 1]])
+    );
+    assert!(done(dir, "dead-letters peek amq.dead-letters").contains("poison"));
+    assert_eq!(
+        done(dir, "dead-letters retry amq.dead-letters"),
+        "retried messages: 1\n"
+    );
+    assert_eq!(ready(dir, "jobs"), 1);
+    assert_eq!(ready(dir, "amq.dead-letters"), 0);
+    server.process.end();
+}
 
 /// The broker reads them from its log, which takes a moment.
 #[test]

@@ -86,7 +86,7 @@ fn queues(
     topology: &Topology,
     page: Page<'_>,
 ) -> Result<usize, ControlError> {
-    let queues = requested_scope(page.request, topology)?.queues();
+    let queues = requested_scope(page.request, topology)?.client_queues();
     let queues: Vec<_> = queues
         .filter(|queue| page.matches(&[&queue.spec.name]))
         .collect();
@@ -175,7 +175,7 @@ enum ListedBinding<'t> {
 fn bindings(topology: &Topology, page: Page<'_>) -> Result<usize, ControlError> {
     let scope = requested_scope(page.request, topology)?;
     let vhost = topology.namespace_name(scope.namespace());
-    let queues = scope.queues();
+    let queues = scope.client_queues();
     let default = queues
         .filter(|queue| page.matches(&[&queue.spec.name]))
         .map(|queue| ListedBinding::Default(queue));

@@ -276,6 +276,7 @@ fn declared_queue(stored: QueueSpec) -> QueueSpec {
         queue_type: stored.queue_type,
         auto_delete: stored.auto_delete,
         implicit: stored.implicit,
+        for_replies: stored.for_replies,
         declared_by: stored.declared_by,
         options: stored.options,
         arguments: stored.arguments,

@@ -109,7 +109,7 @@ impl<'a> Scrape<'a> {
         selection: &'t MetricSelection,
     ) -> impl Iterator<Item = (&'t str, &'t Arc<Queue>)> {
         self.vhosts(selection).flat_map(move |namespace| {
-            let queues = self.topology.scope(namespace.id).queues();
+            let queues = self.topology.scope(namespace.id).client_queues();
             let queues = queues.filter(|queue| selection.has_queue(&queue.spec.name));
             queues.map(|queue| (&*namespace.spec.name, queue))
         })

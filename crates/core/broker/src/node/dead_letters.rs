@@ -1,14 +1,19 @@
 //! Makes a dead letter of a message, and finds its targets.
+//!
+//! A limit that nobody has set destroys no message. If its dead letter has no target, it goes to
+//! [`DeadLetter::LAST_RESORT_QUEUE`]. Such limits are the default one for failed attempts, and that of a consumer which
+//! gives up on a message of its own fallback queue.
 
 use std::sync::Arc;
 
 use super::Node;
+use super::routing::RepublishTargets;
 use super::undelivered::Obstacle;
 use crate::command_batch::Destination;
 use crate::dispatch::MessageTotals;
 use crate::drops::DropReason;
 use crate::event::Records;
-use crate::id::{Durability, MessageRef, Millis, QueueId};
+use crate::id::{Durability, MessageRef, Millis, NamespaceId, QueueId};
 use crate::limits_met::{Limit, LimitedParty};
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
@@ -54,6 +59,7 @@ impl Node {
         let mut source = Arc::default();
         let (mut must_arrive, mut queue_type) = (false, QueueType::default());
         let mut removal = RemovalOptions::default();
+        let mut is_default_limit = false;
         if let Some(queue) = self.visible.queue_by_id(queue) {
             if let Some(options) = &queue.spec.effective_options().removal {
                 removal.clone_from(options);
@@ -61,6 +67,7 @@ impl Node {
             source = Arc::clone(&queue.spec.name);
             envelope.namespace = queue.spec.namespace;
             must_arrive = queue.spec.effective_options().keeps_dead_letters();
+            is_default_limit = queue.spec.effective_options().is_default_limit(reason);
             queue_type = queue.spec.queue_type;
         }
         if dead_letter.persistent_only && !envelope.persistent {
@@ -88,7 +95,8 @@ impl Node {
             self.plan(namespace, &change);
         }
         // An implicitly created dead-letter queue does not dead-letter into itself.
-        if dead_letter.create_queue && dead_letter.address.is_empty() && *key == *source {
+        let is_own = dead_letter.create_queue && dead_letter.address.is_empty() && *key == *source;
+        if is_own && reason != DeathReason::Rejected {
             self.count_drops(reason.into(), 1);
             return Ok(false);
         }
@@ -138,10 +146,24 @@ impl Node {
         if dead_letter.key.is_some() {
             envelope.copy_keys = CopyKeys::default();
         }
-        let mut targets = self.route(&envelope, native, records);
+        let has_no_target = is_own || dead_letter == DeadLetter::last_resort();
+        let mut targets = if has_no_target {
+            RepublishTargets::none()
+        } else {
+            self.route(&envelope, native, records)
+        };
         let routed = targets.destinations.len();
         self.break_cycles(&envelope, reason, &mut targets.destinations);
         let in_cycles = routed - targets.destinations.len();
+        let is_lost = targets.is_empty() && !targets.found.is_duplicate() && !must_arrive;
+        if has_no_target || is_default_limit && is_lost {
+            let target = Destination::Queue(self.last_resort_queue(namespace)?);
+            (envelope.persistent, envelope.expires) = (true, None);
+            let (from, targets) = (queue.shard(), RepublishTargets::from(target));
+            self.shards[from].dispatch.dead_lettered(queue);
+            self.store_republished(from, &envelope, native, targets, None, records);
+            return Ok(true);
+        }
         // Among n queues that all dead-letter to each other, one message has n! paths without a cycle.
         let copies = targets.destinations.len() + targets.holds.len();
         if is_cascade
@@ -194,6 +216,21 @@ impl Node {
             self.store_republished(from, &envelope, native, targets, None, records);
         }
         Ok(is_stored)
+    }
+
+    /// Creates the queue if it is missing. Fails at the limit for the queues of all namespaces.
+    fn last_resort_queue(&mut self, namespace: NamespaceId) -> Result<QueueId, Obstacle> {
+        let name = DeadLetter::LAST_RESORT_QUEUE;
+        if self.planned.scope(namespace).queue(name).is_none() {
+            let spec = QueueSpec {
+                for_replies: true,
+                ..QueueSpec::new(name, Durability::Durable)
+            };
+            self.plan(namespace, &TopologyChange::DeclareQueue(spec));
+        }
+        let queue = self.planned.scope(namespace).queue(name);
+        let queue = queue.filter(|it| it.spec.owner.is_none());
+        queue.map(|it| it.id).ok_or(Obstacle::Topology)
     }
 
     /// A message is stored once for all its queues, but each of them makes a dead letter of its own. During an alarm,

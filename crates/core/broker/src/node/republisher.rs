@@ -394,7 +394,9 @@ impl Node {
                 }
                 let takes_fallback = !options.has_removal(|it| it.ignores_fallback);
                 let fallback = fallback.as_ref().filter(|_| takes_fallback);
-                options.dead_letter.as_ref().or(fallback)
+                let target = options.dead_letter.as_ref().or(fallback);
+                let is_default_limit = options.is_default_limit(*reason);
+                target.or_else(|| is_default_limit.then(DeadLetter::last_resort))
             }
             RemovalReason::Forward { .. } => None,
         }

@@ -18,7 +18,7 @@ pub(super) struct RepublishTargets {
 }
 
 impl RepublishTargets {
-    fn none() -> RepublishTargets {
+    pub(super) fn none() -> RepublishTargets {
         RepublishTargets {
             destinations: Vec::new(),
             holds: Vec::new(),

@@ -1,8 +1,9 @@
 //! What the declaration of a queue or a policy decides about its messages and consumers.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::deduplication::DeduplicationSpec;
+use crate::record::DeathReason;
 
 /// The type of a queue. Operators list it, and policies select queues by it. What it means for
 /// messages and consumers is in the options.
@@ -115,6 +116,11 @@ impl QueueOptions {
         self.removal.as_deref().is_some_and(option)
     }
 
+    /// Whether a message is removed for this reason by a limit that no setting has ordered.
+    pub fn is_default_limit(&self, reason: DeathReason) -> bool {
+        reason == DeathReason::AttemptsExhausted && self.returns.attempts_max.is_none()
+    }
+
     /// Whether a dead letter stays in the queue until its targets have accepted it. A queue that
     /// drops messages for lack of space promises no such thing.
     pub fn keeps_dead_letters(&self) -> bool {
@@ -200,4 +206,21 @@ pub struct DeadLetter {
     pub persistent_only: bool,
     /// If no queue has the name given by the key, creates an implicit durable one.
     pub create_queue: bool,
+}
+
+impl DeadLetter {
+    /// The queue that takes the dead letters without a target, if no setting has ordered their removal. Each namespace
+    /// gets one when it is needed. It is for operators, and has the messages of all other queues.
+    pub const LAST_RESORT_QUEUE: &'static str = "amq.dead-letters";
+
+    /// The target that is [`DeadLetter::LAST_RESORT_QUEUE`].
+    pub fn last_resort() -> &'static DeadLetter {
+        static TARGET: LazyLock<DeadLetter> = LazyLock::new(|| DeadLetter {
+            address: "".into(),
+            key: Some(DeadLetter::LAST_RESORT_QUEUE.into()),
+            persistent_only: false,
+            create_queue: false,
+        });
+        &TARGET
+    }
 }

@@ -74,6 +74,13 @@ impl<'t> TopologyScope<'t> {
         ids.filter_map(move |id| self.topology.queues.get(id))
     }
 
+    /// [`TopologyScope::queues`] without the [last resort](super::DeadLetter::LAST_RESORT_QUEUE) of dead letters,
+    /// which other brokers do not have.
+    pub fn client_queues(self) -> impl Iterator<Item = &'t Arc<Queue>> {
+        let queues = self.queues();
+        queues.filter(|queue| *queue.spec.name != *super::DeadLetter::LAST_RESORT_QUEUE)
+    }
+
     /// The queues with this name and all later ones, sorted by name.
     pub fn queues_from(self, first: Arc<str>) -> impl Iterator<Item = &'t Arc<Queue>> {
         let following = self.names().map(|names| names.queues.range(first..));

@@ -218,8 +218,9 @@ pub struct QueueSpec {
     /// Created because it was used, not declared. The first explicit declaration replaces its
     /// options.
     pub implicit: bool,
-    /// Only takes the replies to its owner, who has not declared a queue. It has no policies, and does not
-    /// count for the limit of its namespace.
+    /// No client has declared it: it takes the replies to its owner, or is the
+    /// [last resort](super::DeadLetter::LAST_RESORT_QUEUE) of dead letters. It has no policies, and does not count for
+    /// the limit of its namespace.
     pub for_replies: bool,
     /// The parameter whose [intake](ComponentParameter::intake) it is. Set when a change is planned.
     pub intake: Option<Arc<BookmarkOwner>>,

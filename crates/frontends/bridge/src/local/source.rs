@@ -104,8 +104,10 @@ impl LocalSource {
         if let Some(stream) = &mut self.stream {
             stream.flush(cx);
         }
+        // An operator who skips a message has not ordered its deletion.
+        let fallback = (!self.rejected.is_empty()).then(broker::topology::DeadLetter::last_resort);
         let reject = DeliveryOutcome::Reject {
-            fallback: None,
+            fallback: fallback.cloned(),
             cause: None,
         };
         for (positions, outcome) in [

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::Millis;
 use declarations::activemq::error::OpenwireError;
-use declarations::activemq::names::{DEAD_LETTERS, dead_letter};
+use declarations::activemq::names::dead_letter;
 use gateway::guard::SessionCommand;
 use jms::ConsumerKey;
 use openwire::{AckType, MessageAck, MessageId, Throwable, TransactionId};
@@ -307,10 +307,6 @@ fn settle(
 ) {
     let (session, cx) = (scope.session, &mut *scope.cx);
     consumer.window.contract(named.len() as u32);
-    let dead_letters = match outcome {
-        DeliveryOutcome::Reject { .. } => cx.names.queue(DEAD_LETTERS).map(|queue| queue.id),
-        _ => None,
-    };
     let removed = consumer.dispatched.remove(named);
     let mut taken = removed.filter_map(|one| one.to_settle()).peekable();
     while let Some((queue, position)) = taken.next() {
@@ -324,17 +320,7 @@ fn settle(
                 }
             };
         }
-        let outcome = match outcome {
-            // A message rejected in the dead-letter queue itself is discarded.
-            DeliveryOutcome::Reject { cause, .. } if dead_letters == Some(queue) => {
-                DeliveryOutcome::Reject {
-                    fallback: None,
-                    cause: cause.clone(),
-                }
-            }
-            other => other.clone(),
-        };
-        cx.settle(session, queue, positions, outcome);
+        cx.settle(session, queue, positions, outcome.clone());
     }
 }
 

@@ -103,7 +103,7 @@ impl Rights {
     }
 
     /// Whether the user has a right for every destination. To match some name, even `>`, would prove nothing.
-    fn permits_everything(&self, action: Action, cx: &Context<'_>) -> bool {
+    pub(super) fn permits_everything(&self, action: Action, cx: &Context<'_>) -> bool {
         let Some(user) = self.user().filter(|_| !self.is_connector()) else {
             return false;
         };

@@ -11,6 +11,7 @@ use declarations::resource::Resource;
 use formats::openwire::temporary::is_temporary_name;
 
 use super::activemq::ActivemqRights;
+use super::queues::is_last_resort;
 use super::rights::ProtocolRules;
 use super::{Rights, Waiver};
 use crate::access::Action;
@@ -104,8 +105,10 @@ impl Rights {
                 (Resource::Address(name), address.map(|it| it.spec.owner))
             }
             JmsObject::Queue(_) | JmsObject::Topic(_) | JmsObject::Exchange { .. } => {
+                let is_shared = matches!(*object, JmsObject::Queue(name) if is_last_resort(Resource::Queue(name)));
                 return self.own_rules_permit(action, object, cx)
-                    && (self.is_connector() || self.jms_permission_permits(action, object, cx));
+                    && (self.is_connector() && !is_shared
+                        || self.jms_permission_permits(action, object, cx));
             }
         };
         // One that does not exist would be the connection's own.

@@ -51,6 +51,11 @@ pub(super) fn is_shovel_queue(resource: Resource<'_>) -> bool {
     matches!(resource, Resource::Queue(name) if name.starts_with(SHOVEL_PREFIX))
 }
 
+/// This queue has the dead letters of any other queue. So only a right for every destination opens it.
+pub(super) fn is_last_resort(resource: Resource<'_>) -> bool {
+    resource == Resource::Queue(broker::topology::DeadLetter::LAST_RESORT_QUEUE)
+}
+
 impl StoredRights<'_> {
     /// See [`is_shovel_queue`].
     pub(super) fn opens_shovel_queues(&self, action: Action) -> bool {

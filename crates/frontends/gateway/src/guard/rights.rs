@@ -19,7 +19,7 @@ use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::mqtt::MqttRules;
-use super::queues::is_shovel_queue;
+use super::queues::{is_last_resort, is_shovel_queue};
 use super::wanted_right::WantedRight;
 use crate::access::{Action, NamespaceAccess, User, UserKind, VhostGrants};
 use crate::frontend::Context;
@@ -335,6 +335,7 @@ impl Rights {
             && (action == Action::Write || !self.is_topic_of_another_connection(resource, cx))
             && self.pattern_permits(action, resource, cx)
             && (!is_shovel_queue(resource) || self.opens_shovel_queues(action, cx))
+            && (!is_last_resort(resource) || self.permits_everything(action, cx))
             && !matches!((action, resource), (Action::Read, Resource::Queue(name)) if self.hides_queue(name, cx))
     }
 

@@ -20,7 +20,9 @@ use patterns::budget::StepBudget;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::outside::has_topics;
-use super::queues::{begins_subscription_queue, is_shovel_queue, is_subscription_queue};
+use super::queues::{
+    begins_subscription_queue, is_last_resort, is_shovel_queue, is_subscription_queue,
+};
 use super::wanted_right::WantedRight;
 use crate::access::{Action, NamespaceAccess, RightsAnswer, RightsSource, User, VhostGrants};
 
@@ -115,7 +117,7 @@ impl<'t> StoredRights<'t> {
         {
             self.require(!self.reads_only_some_keys(), action, || resource.into())?;
         }
-        if is_shovel_queue(resource) {
+        if is_shovel_queue(resource) || is_last_resort(resource) {
             self.require(self.opens_shovel_queues(action), action, || resource.into())?;
         }
         let granted = |it: &VhostGrants| it.permit(action, resource.name());

@@ -9,7 +9,7 @@ use super::{
     HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, Testimony, shown,
 };
 use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
-use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, PARTITIONED};
+use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, LAST_RESORT, PARTITIONED};
 use crate::interface::Interface;
 
 /// The queues of JMS subscribers.
@@ -137,7 +137,7 @@ impl RightsJudge {
         is_used
             || may_share(actor, holder)
             || holder.is_system
-            || is_queue && holder.named.name() == DEAD_LETTERS
+            || is_queue && [DEAD_LETTERS, LAST_RESORT].contains(&holder.named.name())
             || self.is_upstream(holder)
             || served_group(holder).is_some_and(|group| {
                 [RightTo::Read, RightTo::Configure]

@@ -11,7 +11,7 @@ use super::changes::served_group;
 use super::sessions::{is_session, shared_key};
 use super::{HolderRole, JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, shown};
 use crate::attempt::{MAIN_VHOST, Named, Nature, RightTo, TOPICS};
-use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE};
+use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE, LAST_RESORT};
 use crate::interface::Interface;
 
 impl RightsJudge {
@@ -195,7 +195,8 @@ impl RightsJudge {
     ) -> bool {
         let (from, to) = (step.holder(source), step.holder(target));
         if from.vhost == to.vhost
-            && to.named.name() == DEAD_LETTERS
+            && (to.named.name() == DEAD_LETTERS
+                || [from, to].map(|it| it.named.name()) == [DEAD_LETTERS, LAST_RESORT])
             && step.actor.interface.is_jms()
         {
             return true;

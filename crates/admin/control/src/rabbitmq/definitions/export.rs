@@ -92,7 +92,7 @@ impl<'t> NumerousObjects<'t> {
 
     fn queues(self) -> impl Iterator<Item = ExportedQueue> {
         self.scopes().flat_map(|(scope, vhost)| {
-            let shared = scope.queues().filter(|it| it.spec.owner.is_none());
+            let shared = scope.client_queues().filter(|it| it.spec.owner.is_none());
             shared.map(move |it| queue(it, vhost))
         })
     }
