@@ -42,6 +42,7 @@ const PROBLEMS = [
   'certificate_expires',
   'bridge_fails',
   'damage_reported',
+  'unread_removed',
   'held',
   ...OF_CLUSTER,
 ] as const;
@@ -97,7 +98,7 @@ export function subjectOf({
 }: Finding): { kind: Kind | 'bridge' | 'cluster' | 'disk'; name: string; href: string } | undefined {
   if (isOfCluster(code)) return { kind: 'cluster', name: t('page.cluster'), href: to(['cluster']) };
   if (isOfDisk({ code })) return { kind: 'disk', name: t('disk'), href: to(['disk']) };
-  if (code === 'damage_reported' && target)
+  if ((code === 'damage_reported' || code === 'unread_removed') && target)
     return {
       kind: 'disk',
       name: vhost && vhost !== '/' ? `${target} (${vhost})` : target,

@@ -184,6 +184,10 @@ export const en = {
   ],
   'problem.certificate_broken': 'The next start would fail: {reason}',
   'problem.certificate_expires': 'A server certificate has expired or expires soon',
+  'problem.unread_removed': [
+    'Retention has removed one unread message',
+    'Retention has removed {count} unread messages',
+  ],
   'problem.damage_reported': ['One damaged message was set aside', '{count} damaged messages were set aside'],
   'problem.held': 'Held since a restore: bridges, registrations, timers and expiry wait',
   'problem.bridge_fails': 'The bridge does not forward. {reason}',
@@ -214,6 +218,8 @@ export const en = {
   'advice.dead_letters_wait': 'Make room in the target, or declare it. They then move automatically.',
   'advice.no_dead_letter_target': 'Declare it, or correct the setting of the queue or its policy.',
   'advice.no_dead_letter_binding': 'Bind a queue to it, or correct the setting of the queue or its policy.',
+  'advice.unread_removed':
+    'Raise the retention, free the disk if it is short of space, or delete the groups and stored offsets that nobody uses.',
   'advice.damage_reported': 'Check the disk. The bytes are in the folder "damaged" of the data directory.',
   'advice.held': 'If this server is to take over, run "troika hold release".',
   'advice.bridge_fails': 'Check the other broker, or edit the bridge and test its connection.',
@@ -1002,7 +1008,8 @@ export const en = {
   'bridge.restart.done': 'The bridge was restarted',
   'bridge.skip': 'Skip message',
   'bridge.skip.title': 'Skip the refused message?',
-  'bridge.skip.loss': 'It is rejected at the source. Without a dead-letter target there, it is lost.',
+  'bridge.skip.loss':
+    'It is rejected at the source. If that is another broker without a dead-letter target, it is lost.',
   'bridge.skip.done': 'The message was skipped',
   'bridge.delete.title': 'Delete this bridge?',
   'bridge.delete.loss': 'It stops forwarding. Unconfirmed messages stay in the source queue.',

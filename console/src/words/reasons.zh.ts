@@ -771,8 +771,8 @@ export const reasons: Record<string, string> = {
     '只有 RocketMQ 主题可以按队列、按位点或从末尾读取',
   'the topic has no queue {}': '该主题没有 {1} 号队列',
   'the messages are already in this queue': '这些消息已在该队列中',
-  '"{}" is a RocketMQ topic, which keeps its dead letters until they are too old; `troika topic delete` removes it with all of them':
-    '“{1}”是 RocketMQ 主题，其死信会保留到过期为止；`troika topic delete` 会连同所有死信一起删除它',
+  '"{}" is a RocketMQ topic, which cannot remove single dead letters; `troika topic delete` removes it with all of them':
+    '“{1}”是 RocketMQ 主题，无法单独删除其中的死信；`troika topic delete` 会连同所有死信一起删除它',
   'they were dead-lettered in "{}" itself, which still has them':
     '它们就是在“{1}”中成为死信的，且仍在该队列中',
   'they wait for their next attempt, or for their dead-letter target': '它们正在等待下一次投递或死信目标',

@@ -550,8 +550,11 @@ impl GatewayHarness {
     }
 
     pub fn retain_for(&mut self, ms: u64) {
-        let (age_ms, bytes_max) = (Some(ms), None);
-        let retention = broker::node::Retention { age_ms, bytes_max };
+        let retention = broker::node::Retention {
+            age_ms: Some(ms),
+            bytes_max: None,
+            keeps_unread: false,
+        };
         self.event_loop.engine.node.set_retention(retention);
     }
 

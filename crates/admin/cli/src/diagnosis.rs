@@ -152,6 +152,10 @@ fn remedy(code: FindingCode) -> Option<&'static str> {
         FindingCode::DeadLetterLoop => {
             "send the dead letters to another queue, or let the consumer give up by the count in x-death"
         }
+        FindingCode::UnreadRemoved => {
+            "raise the retention, free the disk if it is short of space, or delete the groups and stored offsets \
+             that nobody uses"
+        }
         _ => return None,
     })
 }
@@ -180,6 +184,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::DiskAlarm
         | FindingCode::DiskNearlyFull
         | FindingCode::PublishersSlowed
+        | FindingCode::UnreadRemoved
         | FindingCode::VhostFull => "troika disk".to_owned(),
         FindingCode::CertificateBroken | FindingCode::CertificateExpires => {
             "troika list certificates".to_owned()

@@ -14,6 +14,7 @@ pub(crate) mod panics;
 pub(crate) mod pauses;
 mod queues;
 mod tables;
+mod unread;
 mod unroutable;
 
 use std::cmp::Reverse;
@@ -192,6 +193,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.truncate(FINDINGS_MAX);
     let (listing, faults) = name_servers::faults(handle)?;
     found.extend(faults);
+    found.extend(unread::removed(handle, &topology)?);
     found.extend(limits::full_vhosts(handle, &topology)?);
     found.extend(limits::blocking_backlogs(&topology));
     found.extend(logins::failing(&state.logins));

@@ -1,62 +1,37 @@
-//! A data directory that begins with RocketMQ's file or command keeps messages as long as Apache's broker does.
-//!
-//! The first start leaves a mark, so the rule also holds when the settings later move into `troika.toml`. A directory
-//! in which a server has run without the mark removes messages at the end of their retention, as it always has.
-//!
-//! A restored backup counts as a new directory: a backup has no mark, and may have weeks of such messages.
+//! With RocketMQ's file or command, topics keep their messages as Apache's broker does.
 
-use std::fs::File;
-use std::io;
-use std::path::Path;
-
-use crate::ServerConfig;
+use crate::{RetentionConfig, ServerConfig};
 
 pub(crate) const KEY: &str = "limits.retention_file_bytes";
 /// Apache's default for `mappedFileSizeCommitLog`.
-const FILE_BYTES: u64 = 1 << 30;
-/// An empty file in the data directory.
-const MARK: &str = "retention-of-apache";
-
-/// A backup has `node`, but none of the other files.
-fn has_run(data_dir: &Path) -> bool {
-    let has = |name: &str| data_dir.join(name).exists();
-    has("node") && ["log/synced", "changes.log", "member"].into_iter().any(has)
-}
-
-/// Must be called before the log is opened, which ends the evidence that the directory is new.
-pub fn write_mark(config: &ServerConfig) -> io::Result<()> {
-    let data_dir = &config.data_dir.0;
-    if config.foreign.begins_like_apache && !data_dir.join(MARK).exists() {
-        File::create(data_dir.join(MARK))?.sync_all()?;
-        File::open(data_dir)?.sync_all()?;
-    }
-    Ok(())
-}
+pub(crate) const FILE_BYTES: u64 = 1 << 30;
+/// Release 0.6.0 has put this file into a data directory that began with RocketMQ's file or command. If the settings
+/// have moved to `troika.toml` since, they lack [`KEY`], and an upgrade would delete messages.
+const RELEASED_MARK: &str = "retention-of-apache";
 
 impl ServerConfig {
-    /// `is_own`: Troika's own settings have [`KEY`]. Otherwise its value is that of `broker.conf`, if any.
-    pub(crate) fn choose_retention(&mut self, is_own: bool) {
-        let data_dir = &self.data_dir.0;
+    /// `names_hours`: one of the settings is `retention.hours`.
+    pub(crate) fn choose_retention(&mut self, names_hours: bool) {
         let is_broker = self.trust_sources.has_rocketmq && !self.rocketmq.name_server_only;
-        // In this order, a standby cannot miss both while the active server starts.
-        let is_new = is_broker && !has_run(data_dir);
-        self.foreign.begins_like_apache = is_new || data_dir.join(MARK).exists();
-        let bytes = &mut self.limits.retention_file_bytes;
-        if self.foreign.begins_like_apache {
-            bytes.get_or_insert(FILE_BYTES);
-        } else if !is_own && bytes.take().is_some() {
-            self.foreign.places.retain(|(key, _)| *key != KEY);
-            self.warnings.push(format!(
-                "mappedFileSizeCommitLog has no effect in this data directory, which removes messages at the end of \
-                 their retention; {KEY} keeps them as long as RocketMQ does"
-            ));
+        if is_broker || self.data_dir.0.join(RELEASED_MARK).exists() {
+            self.limits.retention_file_bytes.get_or_insert(FILE_BYTES);
         }
+        let is_default = self.retention.hours == RetentionConfig::default().hours;
+        self.retention.orders_default_hours = is_default && (names_hours || is_broker);
+    }
+}
+
+impl RetentionConfig {
+    /// Whether no setting has ordered `hours`, so that unread messages and dead letters outlast them.
+    pub fn keeps_unread(&self) -> bool {
+        self.hours == RetentionConfig::default().hours && !self.orders_default_hours
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
 
     use super::*;
 
@@ -71,44 +46,37 @@ mod tests {
         ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap()
     }
 
-    fn create(dir: &Path, files: &str) {
-        fs::create_dir_all(dir.join("log")).unwrap();
-        for name in files.split_whitespace() {
-            fs::write(dir.join(name), "").unwrap();
-        }
-    }
-
     #[test]
-    fn only_a_new_directory_with_rocketmqs_file_keeps_expired_messages() {
+    fn the_settings_choose_the_rule_for_any_directory() {
         let (sized, own) = (Some("mappedFileSizeCommitLog=4096"), format!("{KEY} = 0"));
-        for (files, conf, own, expected) in [
-            ("", None, "", None),
-            ("", Some(""), "", Some(FILE_BYTES)),
-            ("", sized, "", Some(4096)),
-            ("", sized, &own, Some(0)),
-            ("node", Some(""), "", Some(FILE_BYTES)),
-            ("node log/synced", Some(""), "", None),
-            ("node changes.log", sized, "", None),
-            ("node member", sized, &own.replace('0', "7"), Some(7)),
+        for (conf, own, expected) in [
+            (None, "", (None, true)),
+            (None, "retention.partition_bytes = 9", (None, true)),
+            (None, "retention.hours = 72", (None, false)),
+            (None, "retention.hours = 5", (None, false)),
+            (Some(""), "", (Some(FILE_BYTES), false)),
+            (sized, "", (Some(4096), false)),
+            (sized, &own, (Some(0), false)),
         ] {
             let dir = tempfile::tempdir().unwrap();
-            create(dir.path(), files);
-            let first = load(dir.path(), conf, own);
-            write_mark(&first).unwrap();
-            create(dir.path(), "node log/synced");
-            for config in [first, load(dir.path(), conf, own)] {
-                let found = config.limits.retention_file_bytes;
-                assert_eq!(found, expected, "{files}, {conf:?}, {own}");
+            let new = load(dir.path(), conf, own);
+            fs::create_dir(dir.path().join("log")).unwrap();
+            for name in ["node", "log/synced"] {
+                fs::write(dir.path().join(name), "").unwrap();
+            }
+            for config in [new, load(dir.path(), conf, own)] {
+                let bytes = config.limits.retention_file_bytes;
+                let found = (bytes, config.retention.keeps_unread());
+                assert_eq!(found, expected, "{conf:?}, {own}");
             }
         }
     }
 
     #[test]
-    fn the_rule_outlasts_the_file() {
+    fn a_released_directory_whose_settings_have_moved_deletes_nothing_more() {
         let dir = tempfile::tempdir().unwrap();
-        write_mark(&load(dir.path(), Some(""), "")).unwrap();
-        create(dir.path(), "node log/synced");
-        let limits = load(dir.path(), None, "").limits;
+        fs::write(dir.path().join(RELEASED_MARK), "").unwrap();
+        let limits = load(dir.path(), None, "retention.hours = 48").limits;
         assert_eq!(limits.retention_file_bytes, Some(FILE_BYTES));
     }
 }

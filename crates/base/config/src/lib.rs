@@ -8,7 +8,7 @@
 
 pub mod activemq;
 mod affiliation;
-pub mod apache_retention;
+mod apache_retention;
 pub mod authorities;
 mod bridges;
 mod broker_names;
@@ -198,8 +198,6 @@ pub struct ForeignSettings {
     bound: Vec<ListenerName>,
     /// See [`TranslatedSettings::store_folders`].
     store_folders: Vec<(&'static str, PathBuf)>,
-    /// The data directory is new or marked for [`apache_retention`].
-    begins_like_apache: bool,
     /// See [`ServerConfig::checks_relaxed_by_file`].
     relaxed_checks: Vec<&'static str>,
     /// The image chooses the ports and the data directory by itself.
@@ -282,10 +280,16 @@ section! {
     /// How long partitions keep records. 0 means no limit.
     pub struct RetentionConfig {
         /// A RocketMQ topic without `reserve.time` keeps its messages this long, within a
-        /// [small margin](../internals/storage.md#retention). With 0, there is no limit.
+        /// [small margin](../internals/storage.md#retention). With 0, there is no limit. Unless you set
+        /// this key, [unread messages and dead letters](../protocols/rocketmq.md#retention) stay while there is room.
         hours: u64 = 72, unit("hours");
         /// Each queue of a RocketMQ topic keeps this much, within a small margin. With 0, there is no limit.
         partition_bytes: u64, unit("bytes");
+    }
+    computed {
+        /// A setting or RocketMQ's file asks for the default of `hours`. A cluster stores only the number, so the
+        /// leader's own settings decide this.
+        orders_default_hours: bool;
     }
 }
 
@@ -462,7 +466,6 @@ impl ServerConfig {
         let is_chosen = variables.iter().any(|(key, ..)| key == "data_dir")
             || flags.iter().any(|flag| flag.key == "data_dir");
         let own_ports = ListenerName::named_in(&table);
-        let has_own_retention = keys::is_set(&table, apache_retention::KEY);
         let mut image = ContainerImage::of(&environment, &table, is_chosen);
         let (mut unread, mut foreign) = (environment.clone(), ForeignSettings::default());
         if let Some(image) = &mut image {
@@ -539,6 +542,7 @@ impl ServerConfig {
         trust_sources.has_rocketmq = launch.is_some() || foreign.rocketmq_file.is_some();
         trust_sources.is_separate_proxy =
             launch.is_some_and(|it| it.command() == foreign::rocketmq::PROXY_COMMAND);
+        let names_hours = keys::is_set(&table, "retention.hours");
         let has_bind = keys::is_set(&table, "listeners.bind");
         let open_defaults = logins::OpenDefaults::of(&table);
         let named_ports = ListenerName::named_in(&table);
@@ -562,7 +566,7 @@ impl ServerConfig {
         if !names_dialect {
             config.keep_earlier_dialect();
         }
-        config.choose_retention(has_own_retention);
+        config.choose_retention(names_hours);
         config.rabbitmq.file = conf;
         config.rabbitmq.is_in_its_place = is_like_rabbitmq;
         open_defaults.close(&mut config);

@@ -43,7 +43,7 @@ section! {
         /// [as long as Apache's broker](../protocols/rocketmq.md#retention) with commit log files of this size. With 0,
         /// they keep none.
         retention_file_bytes: Option<u64>, unit("bytes"),
-            unset("1 GB in a data directory that began with `broker.conf` or `mqbroker`, else 0");
+            unset("1 GB with `broker.conf` or `mqbroker`, else 0");
     }
 }
 

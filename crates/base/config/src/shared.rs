@@ -119,6 +119,7 @@ impl ServerConfig {
         let RetentionConfig {
             hours,
             partition_bytes,
+            orders_default_hours: _,
         } = &self.retention;
         let names = [&self.broker.name, &self.broker.cluster].into_iter();
         let names: Vec<_> = names.chain(self.broker.further_groups()).collect();

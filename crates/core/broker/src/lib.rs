@@ -73,6 +73,7 @@ mod state_slice;
 pub mod streams;
 pub mod timeline;
 pub mod topology;
+pub mod unread_losses;
 pub mod unroutable;
 pub mod user_shares;
 pub mod work;

@@ -14,7 +14,7 @@ const WARNING_INTERVAL_MS: u64 = 60_000;
 /// The bytes that a disk lacks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LackingSpace {
-    /// To the margin before its alarm. Histories give them up.
+    /// To the margin before its alarm. Histories give them up, and then the expired messages of topics.
     pub margin_bytes: u64,
     /// To the limit of forced cleaning. Histories give them up, and then topics.
     pub cleaning_bytes: u64,
@@ -25,6 +25,7 @@ pub(crate) struct ShedWarning {
     histories: WarnedCount,
     topics: WarnedCount,
     expired: WarnedCount,
+    unread: WarnedCount,
     /// All that the lead has shed, and the applied log entry when that last changed.
     last: (ShedMessages, Index),
 }
@@ -67,9 +68,12 @@ impl BrokerEngine {
         }
         if let Some(messages) = warned.expired.news(shed.expired, now) {
             tracing::warn!(
-                "a disk is filling: {messages} messages of topics were deleted at the end of their retention, which \
-                 limits.retention_file_bytes would have kept for longer"
+                "a disk is filling: {messages} messages of topics were deleted after the end of their retention, which \
+                 a disk with room would have kept"
             );
+        }
+        if let Some(messages) = warned.unread.news(self.node.removed_unread(), now) {
+            tracing::warn!("retention has removed {messages} unread messages: `troika` says where");
         }
         if let Some(messages) = warned.topics.news(shed.of_partitions, now) {
             tracing::warn!(

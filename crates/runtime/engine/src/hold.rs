@@ -55,6 +55,8 @@ pub fn forecast(
         restore::inspected(survey)?.node
     };
     node.set_retention(settings.retention);
+    node.spare_like_files_of(settings.retention_file_bytes);
+    node.set_readers_rule(declarations::rocketmq::topic::readers);
     let read = &mut |slot: PageSlot| {
         let page = survey.page(PageFileSlot(u32::try_from(slot.0).ok()?));
         page.ok().map(|bytes| bytes.to_vec())

@@ -150,6 +150,7 @@ impl BrokerEngine {
             unapplied_users,
         } = restore::started(node_config, &mut checked)?;
         node.set_retention(settings.retention);
+        node.set_readers_rule(declarations::rocketmq::topic::readers);
         node.spare_like_files_of(settings.retention_file_bytes);
         node.recorder_mut().configure(settings.timelines);
         node.set_named_expiry(crate::settings::named_expiry(

@@ -23,6 +23,40 @@ fn findings(dir: &Path, code: &str) -> Vec<Value> {
     Vec::from_iter(all.filter(|it| it["code"] == code).cloned())
 }
 
+#[test]
+fn unread_messages_that_retention_has_removed_are_reported_after_a_restart_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    std::fs::write(dir.join("troika.toml"), "retention.partition_bytes = 1").unwrap();
+    let (mut server, _) = start(dir);
+    done(dir, "topic declare Shop --queues 1");
+    done(dir, "queue declare log --argument x-queue-type=stream");
+    for _ in 0..4 {
+        done(dir, "send Shop --body order");
+        done(dir, "send queue://log --body line");
+    }
+    done(dir, "stream set-offset log billing 0");
+    done(dir, r#"policy set short ^log$ {"max-length-bytes":1}"#);
+    let removed = || {
+        let found = findings(dir, "unread_removed");
+        json!(Vec::from_iter(
+            found.iter().map(|it| [&it["target"], &it["messages"]])
+        ))
+    };
+    until("all but the last messages are removed", || {
+        removed() == json!([["topic Shop", 3], ["stream log", 2]])
+    });
+    server.says("retention has removed");
+    server.process.end();
+    let (mut server, _) = start(dir);
+    let text = done(dir, "status");
+    assert!(
+        text.contains(" from topic Shop, since ") && !text.contains("healthy"),
+        "{text}"
+    );
+    server.process.end();
+}
+
 /// The diagnosis for a new user with the tag `monitoring`.
 fn diagnosis_for(dir: &Path, api: SocketAddr, user: &str, permissions: &str) -> String {
     add_user(dir, (user, "monitoring", permissions));

@@ -243,7 +243,7 @@ pub(crate) fn delete_messages(
         && scope.address(name).is_some()
     {
         return Err(ControlError::Refused(format!(
-            "\"{name}\" is a RocketMQ topic, which keeps its dead letters until they are too old; \
+            "\"{name}\" is a RocketMQ topic, which cannot remove single dead letters; \
              `troika topic delete` removes it with all of them"
         )));
     }

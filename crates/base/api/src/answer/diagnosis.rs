@@ -229,6 +229,8 @@ pub enum FindingCode {
     LogDamaged,
     /// Damage has cost `messages` of `target`, or what the text says.
     DamageReported,
+    /// Retention has removed `messages` of `target` that a group or a stream's consumer had yet to read.
+    UnreadRemoved,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

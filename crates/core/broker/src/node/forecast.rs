@@ -35,6 +35,7 @@ impl Node {
         }
         // Retention reads the decided topology, and only a lead has one.
         self.planned = self.visible.clone();
+        self.move_spared_boundary(self.default_partition_age_ms(), now);
         let mut last = None;
         while let Some(owner) = self.shards[ShardId::LOG].state.next_aging(last) {
             let count = self.count_trimmed(owner, now, read);

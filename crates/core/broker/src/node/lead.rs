@@ -151,6 +151,7 @@ impl Node {
         next.page_cache = std::mem::take(&mut self.page_cache);
         next.set_retention(self.retention.retention);
         next.spare_like_files_of(self.retention.sparing.file_bytes);
+        next.retention.unread.rule = self.retention.unread.rule;
         next.recorder = std::mem::take(&mut self.recorder);
         next.named_expiry = self.named_expiry;
         next.disk_full = self.disk_full;

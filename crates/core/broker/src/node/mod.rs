@@ -176,7 +176,7 @@ use recalls::RecallProgress;
 use republisher::Republisher;
 use retained::RetainedWork;
 use retention::RetentionProgress;
-pub use retention::{ShedMessages, SpaceDemand};
+pub use retention::{PartitionReaders, ReadersRule, ShedMessages, SpaceDemand};
 pub use salvage::{LOST_AND_FOUND, SalvageOutcome, SalvageReplay};
 use shard::{PendingEntry, Shard};
 use slice_digest::RequestedDigest;

@@ -14,7 +14,7 @@ use super::{MACHINE_VERSION_SIXTH, Node};
 use crate::command_batch::{Destination, Destinations, NamedDestination};
 use crate::id::{AddressId, Index, Millis, PartitionId, ShardId};
 use crate::refusal::Refusal;
-use crate::shard_state::{Fact, NamedPartitionFact, ShardState};
+use crate::shard_state::{Fact, NamedPartitionFact, PageOwner, ShardState};
 use crate::topology::{PartitionsSpec, StoredObject};
 
 /// What a named partition needs in memory beside that of a numbered one, with a name of the usual length.
@@ -149,6 +149,12 @@ impl Node {
         let key = (partition.address, Arc::clone(&known.name));
         if is_idle && !shard.named.used.contains_key(&key) && shard.named.removed.insert(partition)
         {
+            let kept = shard.state.partition_report(partition).unwrap_or_default();
+            self.count_unread(
+                PageOwner::Partition(partition),
+                &(kept.first..kept.next),
+                now,
+            );
             let fact = NamedPartitionFact::Removed { partition };
             self.republisher.fact(Fact::NamedPartition(Box::new(fact)));
         }

@@ -1,5 +1,7 @@
 //! The owners of pages that retention trims: partitions, streams and histories.
 
+use std::ops::RangeInclusive;
+
 use super::{
     AgingIndex, DueTrim, Fact, IndexPages, PageOwner, QueueHistoryFact, SettleReason, ShardState,
 };
@@ -78,8 +80,18 @@ impl ShardState {
 
     /// The offset of the slowest group that has one.
     pub(crate) fn lowest_cursor(&self, partition: PartitionId) -> Option<Position> {
-        let groups = (partition, ConsumerGroupId(0))..=(partition, ConsumerGroupId(u64::MAX));
-        self.cursors.range(groups).map(|(_, offset)| *offset).min()
+        let cursors = self.cursors_in(partition..=partition);
+        cursors.map(|(_, offset)| offset).min()
+    }
+
+    pub(crate) fn cursors_in(
+        &self,
+        partitions: RangeInclusive<PartitionId>,
+    ) -> impl Iterator<Item = (ConsumerGroupId, Position)> {
+        let (first, last) = partitions.into_inner();
+        let keys = (first, ConsumerGroupId(0))..=(last, ConsumerGroupId(u64::MAX));
+        let cursors = self.cursors.range(keys);
+        cursors.map(|((_, group), offset)| (*group, *offset))
     }
 
     /// Call it after a trim, so that the trimmed messages do not count as live.

@@ -17,6 +17,8 @@ pub struct Retention {
     pub age_ms: Option<u64>,
     /// The oldest message is removed while the records of the others have this size.
     pub bytes_max: Option<u64>,
+    /// No setting has ordered the age. While there is room, it removes no unread message of a partition.
+    pub keeps_unread: bool,
 }
 
 impl Default for Retention {
@@ -25,6 +27,7 @@ impl Default for Retention {
         Retention {
             age_ms: Some(72 * 3600 * 1000),
             bytes_max: None,
+            keeps_unread: true,
         }
     }
 }
@@ -144,6 +147,7 @@ impl EnforcedOptions {
                 retention: Some(Box::new(Retention {
                     age_ms: options.age_ms_max,
                     bytes_max: options.body_bytes_max,
+                    keeps_unread: false,
                 })),
                 is_single_active: options.single_active_consumer,
                 syncs_all,

@@ -229,6 +229,7 @@ fn the_retention_of_a_partition_waits_for_the_end() {
     test.retain(Retention {
         age_ms: Some(1000),
         bytes_max: Some(1),
+        keeps_unread: false,
     });
     set(&mut test, "1", Some(BindingTargetName::Address("t".into())));
     change(

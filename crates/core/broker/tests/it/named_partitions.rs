@@ -417,6 +417,7 @@ fn retention_trims_named_partitions_and_keeps_their_positions() {
     topic.test.retain(Retention {
         age_ms: Some(IDLE_MS),
         bytes_max: None,
+        keeps_unread: false,
     });
     topic.send("a.0");
     topic.test.tick(2 * IDLE_MS);

@@ -1,11 +1,13 @@
 //! Retention and shedding of partitions, streams and histories, against a list of the messages that were sent.
 
+use std::collections::BTreeMap;
+
 use broker::command_batch::{AckMode, Command, Destination};
-use broker::id::{ConsumerId, Index, MessageRef, Millis, PartitionId, SessionId};
-use broker::node::{MACHINE_VERSION_FOURTH, Retention, SpaceDemand};
+use broker::id::{ConsumerId, Index, MessageRef, Millis, PartitionId, Position, SessionId};
+use broker::node::{MACHINE_VERSION_FOURTH, PartitionReaders, Retention, SpaceDemand};
 use broker::record::{Envelope, Language};
 use broker::shard_state::SpanWalk;
-use broker::topology::{QueueSpec, QueueType, TopologyChange};
+use broker::topology::{ConsumerGroupSpec, PartitionsSpec, QueueSpec, QueueType, TopologyChange};
 use support::Rng;
 
 use super::test_node::{TestNode, partitioned, queue};
@@ -186,6 +188,7 @@ fn retention_holds_for_any_rate_and_size() {
         let limits = Retention {
             age_ms: Some(age_ms),
             bytes_max: (seed % 2 == 0).then(|| 1000 << rng.below(10)),
+            keeps_unread: false,
         };
         test.retain(limits);
         let mut logs = RetainingLog::partitions(&mut test, "t", 2);
@@ -311,6 +314,172 @@ fn no_message_goes_earlier_than_its_file_would_until_the_disk_is_short() {
     let kept = Vec::from_iter(logs.iter().map(|log| log.split(&test).1.len()));
     assert_eq!(kept, [0, 1, 0], "only what has not expired");
     assert!(test.node.shed_messages().expired > 150);
+}
+
+fn readers(name: &str, _: &PartitionsSpec) -> PartitionReaders {
+    match name {
+        "dead" => PartitionReaders::Operator,
+        "copies" => PartitionReaders::KnownGroups,
+        _ => PartitionReaders::Groups,
+    }
+}
+
+fn change(test: &mut TestNode, change: TopologyChange) {
+    let namespace = test.namespace;
+    let answer = test.done(SESSION, |token| Command::change(token, namespace, change));
+    answer.unwrap().unwrap();
+}
+
+fn reported_unread(test: &TestNode) -> u64 {
+    let losses = test.node.unread_losses();
+    losses.recent(test.now).map(|(_, it)| it.messages).sum()
+}
+
+/// Topics, and the cursors of their groups.
+struct ReadTopics {
+    logs: Vec<(&'static str, RetainingLog)>,
+    /// By the name of the group and the number of the log.
+    cursors: BTreeMap<(&'static str, usize), usize>,
+}
+
+impl ReadTopics {
+    fn new(test: &mut TestNode) -> ReadTopics {
+        test.set_readers_rule(readers);
+        let mut logs = Vec::new();
+        for (name, count) in [("t", 2), ("u", 1), ("dead", 1), ("copies", 1)] {
+            let partitions = RetainingLog::partitions(test, name, count);
+            logs.extend(partitions.into_iter().map(|log| (name, log)));
+        }
+        let cursors = BTreeMap::new();
+        ReadTopics { logs, cursors }
+    }
+
+    fn read(&mut self, test: &mut TestNode, name: &'static str, log: usize, offset: usize) {
+        let spec = ConsumerGroupSpec::new(name, []);
+        change(test, TopologyChange::SetGroup(spec));
+        let Destination::Partition(partition) = self.logs[log].1.destination else {
+            unreachable!("topics have partitions");
+        };
+        let names = test.node.topology().scope(test.namespace);
+        let command = Command::SetCursor {
+            group: names.group(name).unwrap().id,
+            partition,
+            offset: Position(offset as u64),
+        };
+        test.commands.push(SESSION, command);
+        test.run();
+        self.cursors.insert((name, log), offset);
+    }
+
+    /// How many of the first messages of a log wait for no group.
+    fn read_count(&self, log: usize) -> usize {
+        let (topic, own) = &self.logs[log];
+        let of_topic = self.cursors.keys().filter(|it| self.logs[it.1].0 == *topic);
+        let offsets = of_topic.map(|it| self.cursors.get(&(it.0, log)).copied().unwrap_or(0));
+        let without_groups = if *topic == "copies" {
+            own.sent.len()
+        } else {
+            0
+        };
+        offsets.min().unwrap_or(without_groups)
+    }
+
+    fn removed(&self, test: &TestNode) -> Vec<usize> {
+        Vec::from_iter(self.logs.iter().map(|(_, log)| log.split(test).0.len()))
+    }
+}
+
+/// Only an ordered age removes unread messages and dead letters, and each unread one is reported.
+#[test]
+fn the_default_age_removes_only_what_all_groups_have_read() {
+    const AGE_MS: u64 = 60_000;
+    for seed in 0..12 {
+        println!("seed {seed}");
+        let (mut rng, mut test) = (Rng::mmix(seed), TestNode::new());
+        let keeps_unread = seed % 3 > 0;
+        test.retain(Retention {
+            age_ms: Some(AGE_MS),
+            bytes_max: None,
+            keeps_unread,
+        });
+        let (mut topics, mut lost) = (ReadTopics::new(&mut test), 0);
+        for _ in 0..150 {
+            let log = rng.below(5) as usize;
+            let group = ["a", "b"][rng.below(2) as usize];
+            let before = topics.removed(&test);
+            match rng.below(12) {
+                0..4 => topics.logs[log].1.send(&mut test, 1 + rng.below(300), 10),
+                4..9 => {
+                    let sent = topics.logs[log].1.sent.len();
+                    let behind = rng.below(2) * rng.below(sent as u64 + 1);
+                    topics.read(&mut test, group, log, sent - behind as usize);
+                }
+                9 => {
+                    change(
+                        &mut test,
+                        TopologyChange::DeleteGroup { name: group.into() },
+                    );
+                    topics.cursors.retain(|key, _| key.0 != group);
+                }
+                10 => test.restart_cold(),
+                _ => test.change_lead(),
+            }
+            // All messages expire, and their losses are logged.
+            idle(&mut test, AGE_MS + 30_000);
+            for (log, removed) in topics.removed(&test).into_iter().enumerate() {
+                let ((topic, own), read) = (&topics.logs[log], topics.read_count(log));
+                let expected = match *topic {
+                    _ if !keeps_unread => own.sent.len(),
+                    "dead" => 0,
+                    _ => read.max(before[log]),
+                };
+                assert_eq!(removed, expected, "log {log} of {topic}");
+                lost += removed.saturating_sub(read.max(before[log])) as u64;
+            }
+            assert_eq!(reported_unread(&test), lost);
+        }
+        assert_eq!(lost == 0, keeps_unread);
+        test.compare_with_replay();
+    }
+}
+
+#[test]
+fn a_short_disk_takes_the_expired_unread_messages_that_it_lacks_and_dead_letters_last() {
+    const BODY_BYTES: u64 = 10_000;
+    let mut test = TestNode::new();
+    let mut topics = ReadTopics::new(&mut test);
+    for log in [3, 0, 2] {
+        for _ in 0..20 {
+            topics.logs[log].1.send(&mut test, 1, BODY_BYTES);
+            idle(&mut test, 60_000);
+        }
+    }
+    test.now = test.now.plus(100 * HOUR_MS);
+    topics.logs[0].1.send(&mut test, 3, BODY_BYTES);
+    idle(&mut test, 120_000);
+    assert_eq!(topics.removed(&test), [0; 5]);
+    let lack = |test: &mut TestNode, messages: u64| {
+        for history_bytes in [messages * BODY_BYTES, 0] {
+            test.node.set_space_demand(SpaceDemand {
+                history_bytes,
+                ..SpaceDemand::default()
+            });
+            idle(test, if history_bytes > 0 { 2000 } else { 20_000 });
+        }
+        topics.removed(test)
+    };
+    assert_eq!(lack(&mut test, 5), [5, 0, 0, 0, 0]);
+    assert_eq!(lack(&mut test, 25), [20, 0, 10, 0, 0]);
+    assert_eq!(lack(&mut test, 1000), [20, 0, 20, 20, 0]);
+    test.restart_cold();
+    assert_eq!(reported_unread(&test), 60);
+
+    test.now = test.now.plus(100 * HOUR_MS);
+    idle(&mut test, 120_000);
+    assert_eq!(topics.removed(&test)[0], 20);
+    test.node.disk_full(true);
+    idle(&mut test, 120_000);
+    assert_eq!(topics.removed(&test)[0], 23);
 }
 
 #[test]

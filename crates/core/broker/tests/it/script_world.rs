@@ -473,6 +473,7 @@ impl ScriptWorld {
             "retain" => self.world.retain(Retention {
                 age_ms: words.time("age"),
                 bytes_max: words.number("bytes"),
+                keeps_unread: false,
             }),
             "crash" => {
                 self.world.crash();

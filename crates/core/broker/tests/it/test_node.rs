@@ -12,7 +12,7 @@ use broker::id::{
     ConsumerId, Durability, Index, MessageRef, Millis, NamespaceId, Position, QueueId, SessionId,
     ShardId, Token,
 };
-use broker::node::{Node, NodeConfig, Retention};
+use broker::node::{Node, NodeConfig, ReadersRule, Retention};
 use broker::record::{Envelope, Language, Record};
 use broker::refusal::Refusal;
 use broker::timeline::TimelineSettings;
@@ -40,6 +40,7 @@ pub struct TestNode {
     pages: BTreeMap<PageSlot, Vec<u8>>,
     checkpoint: Option<(Vec<u8>, Index)>,
     retention: Option<Retention>,
+    readers_rule: Option<ReadersRule>,
     timelines: TimelineSettings,
     pub rules: Option<broker::topology::RoutingRules>,
     next_token: u64,
@@ -151,6 +152,7 @@ impl TestNode {
             pages: BTreeMap::new(),
             checkpoint: None,
             retention: None,
+            readers_rule: None,
             timelines: TimelineSettings::default(),
             rules: None,
             next_token: 0,
@@ -535,6 +537,9 @@ impl TestNode {
         if let Some(retention) = self.retention {
             self.node.set_retention(retention);
         }
+        if let Some(rule) = self.readers_rule {
+            self.node.set_readers_rule(rule);
+        }
         self.record(self.timelines);
         self.set_settled_max(self.settled_max);
         self.node.begin_lead(self.now);
@@ -645,6 +650,11 @@ impl TestNode {
     pub fn retain(&mut self, retention: Retention) {
         self.retention = Some(retention);
         self.node.set_retention(retention);
+    }
+
+    pub fn set_readers_rule(&mut self, rule: ReadersRule) {
+        self.readers_rule = Some(rule);
+        self.node.set_readers_rule(rule);
     }
 
     pub fn queue(&self, name: &str) -> QueueId {

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{BrokerGroup, Durability, PartitionId};
 use broker::limits_met::Limit;
+use broker::node::PartitionReaders;
 use broker::topology::{
     Address, AddressSpec, PartitionsEdit, PartitionsSpec, Router, TopologyChange, TopologyScope,
 };
 use remoting::body::{TopicConfig, TopicFilterType};
 
-use super::attributes::{Attributes, RESERVE_TIME};
+use super::attributes::{Attributes, LITE, RESERVE_TIME, has_type};
 use super::error::RocketmqError;
 
 /// The permission bits of a topic.
@@ -54,6 +55,17 @@ pub fn retry_topic(group: &str) -> String {
 /// The group whose dead letters this topic has.
 pub fn dead_letter_group(name: &str) -> Option<&str> {
     name.strip_prefix(DEAD_PREFIX)
+}
+
+/// Who is meant to read a topic. The messages of a topic with lite topics wait in those.
+pub fn readers(name: &str, partitions: &PartitionsSpec) -> PartitionReaders {
+    if name.starts_with(DEAD_PREFIX) || name == CHECKED_OUT {
+        PartitionReaders::Operator
+    } else if [SCHEDULE, TRACE].contains(&name) || has_type(partitions, LITE) {
+        PartitionReaders::KnownGroups
+    } else {
+        PartitionReaders::Groups
+    }
 }
 
 /// Maximum length of a topic name chosen by a client.

@@ -147,12 +147,6 @@ impl Server {
                 "cannot note that the data comes from e13c1b2e, so set listeners.stomp_dialect: {error}"
             );
         }
-        if let Err(error) = config::apache_retention::write_mark(config) {
-            tracing::warn!(
-                "cannot note that the data directory keeps messages as Apache RocketMQ does, so set \
-                 limits.retention_file_bytes: {error}"
-            );
-        }
         joining::complete(disk.clone())?;
         let (config, mut replication) = match config.replication.role {
             Some(_) => {

@@ -1,5 +1,6 @@
 //! Makes a node of a cluster use the shared settings that are in effect, in every role.
 
+use config::RetentionConfig;
 use engine::clock::since_boot;
 
 use super::Reactor;
@@ -25,9 +26,11 @@ impl Reactor {
         event_loop
             .access
             .set_named_users(values.named_users.clone());
-        event_loop
-            .engine
-            .set_retention(retention(&values.retention));
+        let shared = RetentionConfig {
+            orders_default_hours: self.lead.config.retention.orders_default_hours,
+            ..values.retention.clone()
+        };
+        event_loop.engine.set_retention(retention(&shared));
         let idle_ms_min = values.rocketmq.lite_topic_min_idle_ms;
         event_loop.engine.set_lite_topic_idle_ms_min(idle_ms_min);
         event_loop

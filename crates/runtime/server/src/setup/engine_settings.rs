@@ -83,6 +83,7 @@ pub(crate) fn retention(config: &RetentionConfig) -> Retention {
     Retention {
         age_ms: limited(config.hours).map(|hours| hours.saturating_mul(3_600_000)),
         bytes_max: limited(config.partition_bytes),
+        keeps_unread: config.keeps_unread(),
     }
 }
 

@@ -14,7 +14,7 @@ const PYTHON: usize = 0;
 const JMS: usize = 1;
 pub const ROCKETMQ: usize = 2;
 
-/// The default of `retention.hours`.
+/// The servers' `retention.hours`.
 pub const TOPIC_DAYS: u32 = 3;
 /// No flow has a longer [`FlowLifetime`].
 pub const LIFETIME_DAYS_MAX: u32 = 20;

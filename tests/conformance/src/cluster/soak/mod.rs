@@ -1,4 +1,4 @@
-//! The soak: months in the life of a server with default settings, alone or as three nodes, on small disks.
+//! The soak: months in the life of a server with usual settings, alone or as three nodes, on small disks.
 //!
 //! Each day, the harness moves the wall clocks, lets real [`clients`] send the messages of all [`flows`], and waits
 //! until the [`ledger`] of each is settled. The [`calendar`] adds kills, a wiped member, and bursts that fill the disk.
@@ -116,9 +116,11 @@ impl SoakPlan {
             node.has_default_settings = true;
             node.has_prompt_clock = true;
         }
+        // Without this order, the topics that nobody reads would keep their messages until the disk is short.
+        let retention = format!("[retention]\nhours = {}\n", flows::TOPIC_DAYS * 24);
         match self.layout {
-            SoakLayout::Single => cluster.nodes[0].configure(&[], "")?,
-            SoakLayout::Cluster => cluster.configure_all("")?,
+            SoakLayout::Single => cluster.nodes[0].configure(&[], &retention)?,
+            SoakLayout::Cluster => cluster.configure_all(&retention)?,
         }
         cluster.start_all()?;
         for topic in flows::FLOWS

@@ -108,9 +108,7 @@ fn every_setting_arrives_and_is_printed_under_its_own_name() {
     assert_eq!(config.foreign.keys.len(), EVERY_KIND.lines().count());
     assert!(config.rocketmq.order_messages && !config.access.default_users);
     assert_eq!(config.users[0].secret_key.as_ref().unwrap().0, "sesame");
-    // Only a start from RocketMQ's file gives this key Apache's default.
-    let sized = format!("{}\nmappedFileSizeCommitLog=1073741824", *EVERY_KIND);
-    let imported = translate_bytes(Path::new("f"), sized.as_bytes())
+    let imported = translate_bytes(Path::new("f"), EVERY_KIND.as_bytes())
         .unwrap()
         .to_toml();
     let imported = ServerConfig::parse(Path::new("troika.toml"), &imported, [], []).unwrap();

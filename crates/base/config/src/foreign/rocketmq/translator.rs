@@ -19,7 +19,7 @@ use crate::rocketmq::{
     CHECK_INTERVAL_MS_MIN, CHECKS_MAX, DEFAULT_QUEUES_MAX, DURATION_MS_MAX, LITE_COUNT_MAX,
     MESSAGE_SIZE_MAX,
 };
-use crate::{DelayLevels, ListenerName, ReplicationRole};
+use crate::{DelayLevels, ListenerName, ReplicationRole, apache_retention};
 
 pub(super) const ANONYMOUS: &str = "access.anonymous_networks";
 pub(super) const BIND: &str = "listeners.bind_of";
@@ -93,6 +93,14 @@ pub(super) fn translate(
     let mut found = translator.found;
     if part == RocketmqPart::Broker && file.value(CLEANING_SWITCH).is_none() {
         found.differences.push(UNCLEANED);
+    }
+    if part == RocketmqPart::Broker && found.get(apache_retention::KEY).is_none() {
+        let bytes = apache_retention::FILE_BYTES as i64;
+        found.set(
+            apache_retention::KEY,
+            bytes.into(),
+            &file.path.display().to_string(),
+        );
     }
     let is_decided = above.has_users || above.has_anonymous.is_some() || above.has_trust;
     if part == RocketmqPart::Broker && !is_decided && !above.is_in_image {
@@ -328,7 +336,7 @@ impl BrokerConfTranslator<'_> {
                 self.take_nearest("retention.hours", within(0, i32::MAX as u64)?, 1..=i64::MAX)
             }
             "mappedFileSizeCommitLog" => {
-                self.take(crate::apache_retention::KEY, number(value, 1..=i64::MAX)?)
+                self.take(apache_retention::KEY, number(value, 1..=i64::MAX)?)
             }
             CLEANING_SWITCH if !choice(value)? => self.take(CLEANING, 0),
             CLEANING_SWITCH => match self.file.value(CLEANING_RATIO) {

@@ -11,10 +11,11 @@
 //!
 //! A running replay holds the messages of a history that it has not reached, whatever their age is, up to twice the
 //! size limit. Nothing holds them when a disk fills. With `sparing`, partitions keep expired messages for longer while
-//! the disk has room.
+//! the disk has room. So they do with `unread` messages and dead letters, unless a setting has ordered their age.
 
 mod shedding;
 mod sparing;
+mod unread;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +27,8 @@ use crate::topology::TopologyFact;
 use shedding::SheddingProgress;
 pub use shedding::{ShedMessages, SpaceDemand};
 use sparing::Sparing;
+use unread::UnreadMessages;
+pub use unread::{PartitionReaders, ReadersRule};
 
 /// The minimum time between the starts of two passes.
 const INTERVAL_MS: u64 = 1000;
@@ -49,6 +52,7 @@ pub(super) struct RetentionProgress {
     decided: BTreeMap<PageOwner, Position>,
     shedding: SheddingProgress,
     pub sparing: Sparing,
+    pub unread: UnreadMessages,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -193,6 +197,10 @@ impl Node {
                 pass.paused_until = now.plus(PAUSE_MS);
             }
         }
+        self.store_unread_losses(now);
+        if let Some(deadline) = self.retention.unread.deadline() {
+            pass.idle_until = pass.idle_until.min(deadline);
+        }
         self.retention.pass = self.shards[ShardId::LOG].state.has_aging().then_some(pass);
     }
 
@@ -240,25 +248,39 @@ impl Node {
         if self.retention.decided.get(&owner) > Some(&index.first()) {
             return None;
         }
+        let mut is_unread = false;
         let bounds = match owner {
             PageOwner::Partition(id) if self.is_partition_in_intake(id) => return None,
-            PageOwner::Partition(id) => self.partition_bounds(id, default_age_ms, now),
+            PageOwner::Partition(id) => {
+                let mut bounds = self.partition_bounds(id, default_age_ms, now);
+                if oldest < bounds.before {
+                    bounds.held_from = self.unread_held_from(id, default_age_ms);
+                    is_unread = bounds.held_from.is_some_and(|from| from <= index.first());
+                }
+                bounds
+            }
             PageOwner::Queue(id, _) => state.queue(id)?.retention()?.bounds(now),
             PageOwner::History(id) => self.history_bounds(id, now)?,
             PageOwner::Timer(_) => return None,
         };
         let (mut trim, mut shed_messages) = (index.due_trim(bounds), None);
-        if let Some(bounds) = self.shedding_bounds(owner) {
+        if let Some(bounds) = self.shedding_bounds(owner, bounds) {
             let shed = index.due_trim(bounds);
             let wanted = shed.wanted.or(trim.wanted);
             shed_messages = Some(shed.positions.end.0.saturating_sub(trim.positions.end.0));
             trim = std::cmp::max_by_key(trim, shed, |it| it.positions.end);
             trim.wanted = wanted;
         }
+        // A cursor that moves is a log entry, which causes the next pass.
+        let expires_in_ms = if is_unread {
+            IDLE_INTERVAL_MS
+        } else {
+            oldest.plus(1).since(bounds.before)
+        };
         Some(PlannedTrim {
             trim,
             shed_messages,
-            expires_in_ms: oldest.plus(1).since(bounds.before),
+            expires_in_ms,
         })
     }
 
@@ -268,6 +290,7 @@ impl Node {
             return;
         }
         self.retention.decided.insert(owner, trim.positions.end);
+        self.count_unread(owner, &trim.positions, now);
         let fact = self.shards[ShardId::LOG].state.fact_of_trim(owner, trim);
         if matches!(owner, PageOwner::Partition(_)) && self.sparing_lacks_space() {
             let messages = trim.positions.end.0 - trim.positions.start.0;
@@ -289,7 +312,7 @@ impl Node {
         Some(planned.trim)
     }
 
-    fn default_partition_age_ms(&self) -> Option<u64> {
+    pub(super) fn default_partition_age_ms(&self) -> Option<u64> {
         (self.default_age_ms)(&self.planned, self.retention.retention.age_ms)
     }
 

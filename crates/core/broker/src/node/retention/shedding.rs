@@ -1,5 +1,6 @@
-//! Plans which messages make room on a filling disk: the oldest of all histories, and then, if a node asks for it, the
-//! oldest of all partitions. Streams are never shed.
+//! Plans which messages make room on a filling disk: the oldest of all histories, then the oldest expired ones that
+//! partitions keep because they are [unread](super::unread), and then, if a node asks for it, the oldest of all
+//! partitions. Expired dead letters are shed only if the other expired messages are too few. Streams are never shed.
 //!
 //! A plan is a time and a number of bytes. A pass of retention removes the messages up to that time, and stops when it
 //! has the bytes. So it exceeds them by less than one message.
@@ -10,7 +11,8 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-use crate::id::{AddressId, Millis, Position, ShardId};
+use super::{PartitionReaders, time_of_age};
+use crate::id::{AddressId, Millis, PartitionId, Position, ShardId};
 use crate::node::Node;
 use crate::shard_state::{AgedRun, AgingIndex, PageOwner, TrimBounds};
 
@@ -26,7 +28,7 @@ const RUN_PARTS: u64 = 64;
 /// What messages must give up for the fullest disk of all nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SpaceDemand {
-    /// The bytes that histories must give up.
+    /// The bytes that histories must give up, and then the expired messages of partitions.
     pub history_bytes: u64,
     /// The bytes that histories and partitions together must give up.
     pub partition_bytes: u64,
@@ -47,6 +49,9 @@ pub struct ShedMessages {
 pub(super) struct SheddingProgress {
     demand: SpaceDemand,
     histories: SheddingPlan,
+    /// For the expired messages that are unread. Empty while `partitions` is not.
+    expired: SheddingPlan,
+    sheds_dead_letters: bool,
     partitions: SheddingPlan,
     /// The bytes that were shed in the last [`REPORTED_MS`], and when.
     unreported: VecDeque<(Millis, u64)>,
@@ -67,6 +72,11 @@ impl SheddingProgress {
     pub fn is_demanded(&self) -> bool {
         self.demand.history_bytes > 0 || self.demand.partition_bytes > 0
     }
+
+    /// Whether partitions must give up messages that have not expired.
+    pub fn forces_cleaning(&self) -> bool {
+        self.demand.partition_bytes > 0
+    }
 }
 
 impl Node {
@@ -75,6 +85,7 @@ impl Node {
         let shedding = &mut self.retention.shedding;
         let histories_max = demand.history_bytes.max(demand.partition_bytes);
         shedding.histories.bytes = shedding.histories.bytes.min(histories_max);
+        shedding.expired.bytes = shedding.expired.bytes.min(demand.history_bytes);
         shedding.partitions.bytes = shedding.partitions.bytes.min(demand.partition_bytes);
         shedding.demand = demand;
     }
@@ -102,6 +113,39 @@ impl Node {
         let rest = of_all.saturating_sub(histories.bytes);
         self.retention.shedding.partitions = self.plan_for(owners, rest, PARTITION_BYTES_MIN);
         self.retention.shedding.histories = histories;
+        let (expired, sheds_dead_letters) = self.plan_expired(of_histories - histories.bytes, now);
+        self.retention.shedding.expired = expired;
+        self.retention.shedding.sheds_dead_letters = sheds_dead_letters;
+    }
+
+    /// The plan for the expired messages that are unread, and whether it includes dead letters.
+    fn plan_expired(&self, wanted_bytes: u64, now: Millis) -> (SheddingPlan, bool) {
+        if wanted_bytes == 0 {
+            return (SheddingPlan::default(), false);
+        }
+        let (state, age_ms) = (
+            &self.shards[ShardId::LOG].state,
+            self.default_partition_age_ms(),
+        );
+        let expiry = time_of_age(age_ms, now);
+        let keeps_expired = |id: &PartitionId| {
+            let index = state.aging(PageOwner::Partition(*id));
+            let oldest = index.and_then(|it| it.oldest_time());
+            oldest.is_some_and(|time| time < expiry) && self.unread_held_from(*id, age_ms).is_some()
+        };
+        let all = state.partitions_after(None).map(|it| it.0);
+        let all = Vec::from_iter(all.filter(keeps_expired));
+        let others = all.iter().copied().filter(|id| !self.has_dead_letters(*id));
+        let plan = self.plan_for(others.map(PageOwner::Partition), wanted_bytes, 0);
+        if plan.bytes == wanted_bytes && plan.before <= expiry {
+            return (plan, false);
+        }
+        let all = all.into_iter().map(PageOwner::Partition);
+        (self.plan_for(all, wanted_bytes, 0), true)
+    }
+
+    fn has_dead_letters(&self, partition: PartitionId) -> bool {
+        self.readers_of(partition) == Some(PartitionReaders::Operator)
     }
 
     fn plan_for(
@@ -137,11 +181,26 @@ impl Node {
         }
     }
 
-    /// `None` if the running pass sheds nothing of this kind of owner.
-    pub(super) fn shedding_bounds(&self, owner: PageOwner) -> Option<TrimBounds> {
+    /// `None` if the running pass sheds nothing of this owner. `usual` has the bounds of its retention.
+    pub(super) fn shedding_bounds(
+        &self,
+        owner: PageOwner,
+        usual: TrimBounds,
+    ) -> Option<TrimBounds> {
+        let shedding = &self.retention.shedding;
         let plan = match owner {
-            PageOwner::Partition(_) => self.retention.shedding.partitions,
-            PageOwner::History(_) => self.retention.shedding.histories,
+            PageOwner::Partition(id) if shedding.expired.bytes > 0 => {
+                let is_spared = !shedding.sheds_dead_letters && self.has_dead_letters(id);
+                if usual.held_from.is_none() || is_spared {
+                    return None;
+                }
+                SheddingPlan {
+                    before: shedding.expired.before.min(usual.before),
+                    ..shedding.expired
+                }
+            }
+            PageOwner::Partition(_) => shedding.partitions,
+            PageOwner::History(_) => shedding.histories,
             PageOwner::Queue(..) | PageOwner::Timer(_) => return None,
         };
         (plan.bytes > 0).then(|| TrimBounds {
@@ -163,6 +222,8 @@ impl Node {
             let shard = &mut self.shards[ShardId::LOG];
             shard.dispatch.history_shed(queue, messages, &shard.state);
             (&mut shedding.histories, &mut shedding.shed.of_histories)
+        } else if shedding.expired.bytes > 0 {
+            (&mut shedding.expired, &mut shedding.shed.expired)
         } else {
             (&mut shedding.partitions, &mut shedding.shed.of_partitions)
         };

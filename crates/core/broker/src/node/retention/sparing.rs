@@ -50,7 +50,7 @@ impl Node {
     }
 
     /// Finds the boundary again, unless it is recent. `age_ms` is the retention of partitions without their own.
-    pub(super) fn move_spared_boundary(&mut self, age_ms: Option<u64>, now: Millis) {
+    pub(in crate::node) fn move_spared_boundary(&mut self, age_ms: Option<u64>, now: Millis) {
         let sparing = &mut self.retention.sparing;
         let Some(age_ms) = age_ms.filter(|_| sparing.file_bytes > 0) else {
             return;
