@@ -200,7 +200,8 @@ def takeover(s, here, peer):
     publisher.broker = here
     publisher.await_more(s, scale // 4)
     await_copy(s, here, peer, "stream")
-    checked = by_name(migrate(here, *cutover(peer, "--json")))
+    refused(here, '100 messages in "fleeting"', *cutover(peer, "--unverified"))
+    checked = by_name(migrate(here, *cutover(peer, "--unverified", "--partial", "--json")))
     publisher.broker = None
     publisher.join()
     s.equal((100, "equal"), (checked["plain"]["moved"], checked["plain"]["check"]), "a count from before the crash")

@@ -22,7 +22,7 @@ pub struct AbortOptions {
     /// Also move the messages that are ready in the migrated queues to the source
     #[arg(long)]
     back: bool,
-    /// End a mirror that cannot be removed from the source, or move back what the source may drop or copy
+    /// End a mirror that cannot be removed from the source, or go back although messages may stay, vanish or double
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -70,24 +70,37 @@ pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
     Ok(())
 }
 
-/// Fails if the source would remove or multiply messages that wait here.
+/// Fails if messages that wait here have no way back, or if the source would remove or multiply them.
 fn check_way_back(
     source: &dyn MigrationSource,
     server: &ServerOptions,
 ) -> Result<(), CommandFailure> {
     let risks = source.return_risks(&Migration::read(server)?, server)?;
     let migration = Migration::read(server)?;
+    let waiting =
+        |it: &QueueMove| it.intake.map_or(it.moved, |counts| counts.waiting) + it.unconfirmed;
+    // The source has kept the messages of a stream or of RocketMQ's topic.
+    let is_taken = |it: &QueueMove| !it.is_copy() && it.definition["dest-queue"].is_string();
+    let staying = migration
+        .moves
+        .iter()
+        .filter(|(_, it)| is_taken(it) && way_back(it).is_none() && waiting(it) > 0);
+    let staying = staying.map(|(queue, it)| {
+        format!(
+            "{} of {queue}: a subscription cannot be filled again",
+            count(waiting(it), "message")
+        )
+    });
     let lines = risks.iter().filter_map(|(queue, risk)| {
         let it = migration
             .moves
             .get(queue)
             .filter(|it| way_back(it).is_some())?;
-        let waiting = it.intake.map_or(it.moved, |counts| counts.waiting) + it.unconfirmed;
-        (waiting > 0).then(|| format!("{} of {queue}: {risk}", count(waiting, "message")))
+        (waiting(it) > 0).then(|| format!("{} of {queue}: {risk}", count(waiting(it), "message")))
     });
     let headline = "the source would not keep these as they are";
-    refuse_if_any(headline, &Vec::from_iter(lines)).map_err(|failure| {
-        let advice = "the migration goes on: consume them here, or change the source; --force moves them back anyway";
+    refuse_if_any(headline, &Vec::from_iter(lines.chain(staying))).map_err(|failure| {
+        let advice = "the migration goes on: consume them here, or change the source; --force goes back anyway";
         format!("{}\n{advice}", failure.text).into()
     })
 }

@@ -13,7 +13,9 @@ use terminal::say::{complain, say};
 use super::check::obstacle;
 use super::moves::Migration;
 use super::report::CutoverReport;
-use super::source::{DelayedCheck, MigrationSource, MoveName, SourceGauge, SourceMeasure};
+use super::source::{
+    DelayedCheck, LeftoverFate, MigrationSource, MoveName, SourceGauge, SourceMeasure,
+};
 use super::{Brokers, POLL, QueueSelections, mirror, refuse_if_any, suspended};
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json};
@@ -30,10 +32,13 @@ pub struct CutoverOptions {
     /// Fail if the source has not drained after this time [default: wait]
     #[arg(long, value_name = "SECONDS")]
     timeout: Option<u64>,
-    /// End the migration although messages are missing
+    /// End the migration although messages are missing, or the counts cannot rule that out
     #[arg(long)]
     force: bool,
-    /// Do not insist on the queues that are not being moved, such as new ones
+    /// End the migration although the counts cannot rule out a loss, as after a restart of the source
+    #[arg(long)]
+    unverified: bool,
+    /// Leave at the source what is not being moved, such as new queues, auto-delete queues and retained messages
     #[arg(long)]
     partial: bool,
     /// Leave scheduled messages and RocketMQ's retries and transactions at the source, and do not wait for them
@@ -44,6 +49,44 @@ pub struct CutoverOptions {
     verify: bool,
     #[command(flatten)]
     brokers: Brokers,
+}
+
+impl CutoverOptions {
+    /// Fails with each shortfall that no flag accepts.
+    fn check(&self, report: &CutoverReport<'_>, migration: &Migration) -> Result<(), String> {
+        let mut reasons = Vec::new();
+        let losses = report.losses();
+        if !self.force && !losses.is_empty() {
+            reasons.push(format!("{} --force accepts that", losses.join("\n")));
+        }
+        // A mirror is meant to leave everything at the source.
+        let may_leave = self.partial || migration.is_mirror();
+        for (is_accepted, headline, lines) in [
+            (
+                self.force || self.unverified,
+                "the counts of these queues cannot rule out a loss; --unverified accepts that",
+                report.unverified(),
+            ),
+            (
+                may_leave || self.leave_delayed,
+                "these would stay at the source; --leave-delayed accepts that",
+                report.left_with(LeftoverFate::Delayed),
+            ),
+            (
+                may_leave,
+                "these would stay at the source; consume them there, or give --partial",
+                report.left_with(LeftoverFate::Stranded),
+            ),
+        ] {
+            if !is_accepted {
+                reasons.extend(refuse_if_any(headline, &lines).err().map(|it| it.text));
+            }
+        }
+        if reasons.is_empty() {
+            return Ok(());
+        }
+        Err(format!("{}\nthe migration goes on", reasons.join("\n")))
+    }
 }
 
 pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
@@ -74,11 +117,7 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
         true => print_json(&json!(report)),
         false => report.print(),
     }
-    let losses = report.losses();
-    if !options.force && !losses.is_empty() {
-        let losses = losses.join("\n");
-        return Err(format!("{losses} The migration goes on; --force ends it").into());
-    }
+    options.check(&report, &migration)?;
     suspended::warn(&migration, server)?;
     let paused = migration.pause(server)?;
     let hand_over = || {

@@ -11,7 +11,10 @@ use super::arrivals::ArrivalBalance;
 use super::check::{CountCheck, doubt, has_restarted};
 use super::moves::Migration;
 use super::rabbitmq::TakenTracking;
-use super::source::{Leftover, MigrationSource, MoveName, SourceGauge, SourceMeasure};
+use super::rocketmq::HAS_RETRIES;
+use super::source::{
+    Leftover, LeftoverFate, MigrationSource, MoveName, SourceGauge, SourceMeasure,
+};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
@@ -32,6 +35,9 @@ struct CheckedQueue<'a> {
     lost_here: u64,
     #[serde(skip)]
     is_lost_at_source: bool,
+    /// The counts show no loss, but cannot rule one out.
+    #[serde(skip)]
+    is_unverified: bool,
 }
 
 /// A queue whose messages stay at the source.
@@ -43,6 +49,19 @@ struct LeftQueue<'a> {
     /// Of those messages.
     unacknowledged: u64,
     reason: &'static str,
+    #[serde(skip)]
+    fate: LeftoverFate,
+}
+
+impl LeftQueue<'_> {
+    fn text(&self) -> String {
+        let (messages, queue, reason) = (count(self.messages, "message"), self.queue, self.reason);
+        let held = match self.unacknowledged {
+            0 => String::new(),
+            held => format!(", {held} unacknowledged"),
+        };
+        format!("{messages} in {queue}{held}: {reason}")
+    }
 }
 
 #[derive(Serialize)]
@@ -79,15 +98,20 @@ impl<'a> CutoverReport<'a> {
             let lost_here = here.filter(|_| !it.record.is_mirror);
             let arrived = it.intake.map_or(0, |counts| counts.moved);
             let lost_here = lost_here.map_or(0, |here| here.lost(arrived));
+            let source_restarted = has_restarted(it, gauge) == Some(true);
+            // A copy of a stream is checked by its offsets, which survive a restart.
+            let is_unverified = matches!(check, CountCheck::Shared(_) | CountCheck::Unverified)
+                || (source_restarted && !it.is_copy());
             CheckedQueue {
                 queue,
                 moved: it.moved,
                 check: check.with_lost_here(lost_here),
                 doubt,
-                source_restarted: has_restarted(it, gauge) == Some(true),
+                source_restarted,
                 here,
                 lost_here,
                 is_lost_at_source: matches!(check, CountCheck::Missing(_)),
+                is_unverified: is_unverified && doubt.is_none() && !it.record.is_mirror,
             }
         });
         let mut also_left = source.leftovers(migration)?;
@@ -119,6 +143,25 @@ impl<'a> CutoverReport<'a> {
             (self.streams.iter().any(|it| it.error.is_some())).then_some(untracked),
         ];
         losses.into_iter().flatten().collect()
+    }
+
+    /// The queues whose counts cannot rule out a loss.
+    pub fn unverified(&self) -> Vec<String> {
+        let queues = self.queues.iter().filter(|it| it.is_unverified);
+        queues.map(|it| it.queue.to_string()).collect()
+    }
+
+    /// Describes what stays at the source with this fate.
+    pub fn left_with(&self, fate: LeftoverFate) -> Vec<String> {
+        let queues = self
+            .left
+            .iter()
+            .filter(|it| it.fate == fate)
+            .map(LeftQueue::text);
+        let others = self.also_left.iter().filter(|it| it.fate == fate);
+        queues
+            .chain(others.map(|it| shown_text(&it.text)))
+            .collect()
     }
 
     pub fn print(&self) {
@@ -158,12 +201,7 @@ impl<'a> CutoverReport<'a> {
         }
         say!("");
         for it in &self.left {
-            let (messages, queue, reason) = (count(it.messages, "message"), it.queue, it.reason);
-            let held = match it.unacknowledged {
-                0 => String::new(),
-                held => format!(", {held} unacknowledged"),
-            };
-            say!("left at the source: {messages} in {queue}{held}: {reason}");
+            say!("left at the source: {}", it.text());
         }
         for it in &self.also_left {
             let heading = if it.count.is_some() {
@@ -187,16 +225,21 @@ fn left_queues<'a>(
 ) -> Result<Vec<LeftQueue<'a>>, CommandFailure> {
     let (selections, mut left) = (QueueSelections::of(migration)?, Vec::new());
     for (queue, it) in gauges.iter().filter(|(_, it)| it.backlog != Some(0)) {
+        let fate = if !selections.contain(queue)? {
+            LeftoverFate::Expected
+        } else if it.reason_to_leave == Some(HAS_RETRIES) {
+            LeftoverFate::Delayed
+        } else {
+            LeftoverFate::Stranded
+        };
         let Some(messages) = it.backlog else {
-            unknown.push(Leftover::unknown(
-                "queue",
-                &format!("the messages in {queue}"),
-            ));
+            let left = Leftover::unknown("queue", &format!("the messages in {queue}"));
+            unknown.push(Leftover { fate, ..left });
             continue;
         };
         let reason = match it.reason_to_leave {
             Some(reason) => reason,
-            None if !selections.contain(queue)? => "--only excludes it",
+            None if fate == LeftoverFate::Expected => "--only excludes it",
             None if migration.is_mirror() => "a mirror takes no message away",
             None => "`start` has not taken it",
         };
@@ -205,6 +248,7 @@ fn left_queues<'a>(
             messages,
             unacknowledged: it.unacknowledged,
             reason,
+            fate,
         });
     }
     Ok(left)

@@ -297,6 +297,19 @@ pub(super) struct Leftover {
     /// `None` if the source does not tell.
     pub count: Option<u64>,
     pub text: String,
+    #[serde(skip)]
+    pub fate: LeftoverFate,
+}
+
+/// Decides which flag a cutover needs to leave something at the source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LeftoverFate {
+    /// It has a copy here, or the start was told to leave it.
+    Expected,
+    /// `--leave-delayed` accepts it, and so does `--partial`.
+    Delayed,
+    /// Only `--partial` accepts it.
+    Stranded,
 }
 
 impl Leftover {
@@ -306,7 +319,13 @@ impl Leftover {
             kind,
             count: Some(number),
             text: format!("{}{rest}", count(number, noun)),
+            fate: LeftoverFate::Stranded,
         }
+    }
+
+    pub fn delayed(self) -> Leftover {
+        let fate = LeftoverFate::Delayed;
+        Leftover { fate, ..self }
     }
 
     pub fn unknown(kind: &'static str, what: &str) -> Leftover {
@@ -314,6 +333,7 @@ impl Leftover {
             kind,
             count: None,
             text: format!("{what}, which it does not report"),
+            fate: LeftoverFate::Stranded,
         }
     }
 }

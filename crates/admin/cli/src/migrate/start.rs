@@ -161,9 +161,6 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     if options.dry_run {
         return Ok(());
     }
-    if let Err(refused) = check_refused(&import.rows) {
-        complain(format_args!("warning: {refused}"));
-    }
     source.prepare(&survey, server)?;
     if moving > 0 {
         // The reason of an earlier attempt may be gone, such as a missing queue.
@@ -179,6 +176,16 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
             resumed.change_all(&BridgeAction::Resume, server)?;
         }
         await_links(server, &survey, &resumed)?;
+    }
+    // Without --force, the preview had no refusal.
+    if let Err(refused) = check_refused(&import.rows) {
+        if !options.force {
+            return Err(format!(
+                "the migration has begun, but the server has {refused}\n--force accepts that"
+            )
+            .into());
+        }
+        complain(format_args!("warning: {refused}"));
     }
     match (server.is_json(), moving) {
         (true, _) => {}

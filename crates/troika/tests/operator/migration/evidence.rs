@@ -14,7 +14,8 @@ fn assert_checks(here: &MigrationSide, password: &str, expected: &[(&str, &str)]
         assert_eq!(checked(&report, queue)["check"], *check, "{report}");
     }
     assert!(!has_ended);
-    let (has_ended, report) = here.cut_over(password, "--force");
+    // In place of ActiveMQ, Troika does not report its transactions.
+    let (has_ended, report) = here.cut_over(password, "--force --partial");
     assert!(has_ended && report.contains("not verified"), "{report}");
 }
 

@@ -302,7 +302,19 @@ fn a_cutover_lists_what_stays_and_starts_the_rules() {
         "{said}"
     );
 
-    let (has_ended, report) = here.cut_over("guest", "--leave-delayed");
+    let refused = here.migrate("guest", "cutover --idle 0 --leave-delayed --force");
+    let said = String::from_utf8(refused.stderr).unwrap();
+    assert_eq!(refused.status.code(), Some(1), "{said}");
+    assert!(
+        said.contains("--partial:\n  6 messages in \"m.fleeting\""),
+        "{said}"
+    );
+    // `--only` and `--leave-delayed` accept the others.
+    assert!(
+        !said.contains("\"other\"") && !said.contains("\"later\""),
+        "{said}"
+    );
+    let (has_ended, report) = here.cut_over("guest", "--leave-delayed --partial");
     assert!(has_ended, "{report}");
     for line in [
         "6 messages in \"m.fleeting\" in /: it is auto-delete",
@@ -318,6 +330,24 @@ fn a_cutover_lists_what_stays_and_starts_the_rules() {
     here.await_length("out", Some(3));
     here.crash();
     here.await_length("m.transient", None);
+}
+
+#[test]
+fn a_cutover_cannot_verify_the_counts_of_a_source_that_has_restarted() {
+    let (mut old, here) = both();
+    old.declare("q", json!({"durable": true}));
+    old.fill("q", 2);
+    done(here.dir(), &format!("migrate start {}", old.as_rabbitmq()));
+    old.await_length("q", Some(0));
+    old.crash();
+    let refused = here.migrate("guest", "cutover --idle 0 --timeout 120 --partial");
+    let said = String::from_utf8(refused.stderr).unwrap();
+    assert!(
+        said.contains("--unverified accepts that:\n  \"q\" in /"),
+        "{said}"
+    );
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(here.cut_over("guest", "--unverified").0);
 }
 
 #[test]

@@ -40,6 +40,8 @@ fn a_device_finds_its_session_and_its_messages() {
     done(here.dir(), &start);
     here.await_length("mqtt-subscription-aqos1", Some(2));
     here.await_length("mqtt-subscription-bqos1", Some(1));
+    let refusal = crate::control::fails(here.dir(), "migrate abort --back", 1);
+    assert!(refusal.contains("cannot be filled again"), "{refusal}");
     let session = shown(here.dir(), "mqtt session show a");
     assert_eq!(session["session"]["expiry_s"], 86_400);
 

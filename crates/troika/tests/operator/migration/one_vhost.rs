@@ -185,7 +185,8 @@ fn a_cutover_names_what_only_troika_holds() {
     let waiting = here.migrate("guest", "cutover --idle 0 --timeout 0");
     let said = String::from_utf8_lossy(&waiting.stderr);
     assert!(said.contains("/ has 1 scheduled message"), "{said}");
-    let (has_ended, report) = here.cut_over("guest", "--leave-delayed");
+    assert!(!here.cut_over("guest", "--leave-delayed").0);
+    let (has_ended, report) = here.cut_over("guest", "--leave-delayed --partial");
     assert!(has_ended, "{report}");
     for line in [
         "1 message in RocketMQ's topic \"Events\" in /",

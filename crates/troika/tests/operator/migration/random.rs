@@ -111,9 +111,11 @@ fn migrate(seed: u64, is_activemq: bool) {
     here.outlast(2 * HARSH_MS);
 
     let mut arrived = contents(&here);
-    let (has_ended, report) = here.cut_over(password, "--json");
+    // The source has restarted. In place of ActiveMQ, it does not report its transactions.
+    let (has_ended, report) = here.cut_over(password, "--json --unverified --partial");
     assert!(has_ended, "seed {seed}: {report}");
     let report: Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["left"], json!([]), "seed {seed}");
     for (queue, bodies) in &mut arrived {
         let (found, length) = (checked(&report, queue), json!(bodies.len()));
         let counts = (&found["moved"], &found["here"]["waiting"]);

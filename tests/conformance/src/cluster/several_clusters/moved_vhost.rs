@@ -64,7 +64,8 @@ fn run(trial: &mut ClusterTrial) -> Result<String, String> {
     }
     vhost.wait_for_more("consumed")?;
     vhost.point("publish", NEW)?;
-    let report = vhost.migrate("cutover --idle 1 --timeout 100")?;
+    // The old cluster's counters began anew with its election.
+    let report = vhost.migrate("cutover --unverified --idle 1 --timeout 100")?;
     expect(report.contains("nothing is left at the source"), &report)?;
     vhost.check_other_tenant()?;
 

@@ -47,13 +47,14 @@ pub(super) fn read(api: &JolokiaClient) -> Result<Vec<Leftover>, CommandFailure>
         &["DestinationName", "PendingQueueSize", "DispatchedQueueSize"],
     )?;
     let mut found = vec![
-        Leftover::new("scheduled", scheduled.once, "scheduled message", ""),
+        Leftover::new("scheduled", scheduled.once, "scheduled message", "").delayed(),
         Leftover::new(
             "repeating",
             scheduled.repeating,
             "repeating schedule",
             "; send them to Troika again",
-        ),
+        )
+        .delayed(),
         Leftover::new("temporary", temporary, "message", " in temporary queues"),
         Leftover::new(
             "non-durable",
@@ -69,6 +70,13 @@ pub(super) fn read(api: &JolokiaClient) -> Result<Vec<Leftover>, CommandFailure>
         }
         None => Leftover::unknown("transactions", "open or prepared transactions"),
     });
+    if broker
+        .destinations(api, false)?
+        .values()
+        .any(|it| it.session.is_some())
+    {
+        found.push(Leftover::unknown("retained", "MQTT's retained messages"));
+    }
     Ok(found)
 }
 

@@ -6,7 +6,7 @@ use super::management::{SourceManagement, SourceOverview};
 use super::troika;
 use crate::failure::CommandFailure;
 use crate::migrate::moves::Migration;
-use crate::migrate::source::{Leftover, MoveName};
+use crate::migrate::source::{Leftover, LeftoverFate, MoveName};
 
 #[derive(Deserialize)]
 struct SampledChannel {
@@ -18,16 +18,20 @@ pub(super) fn read(
     api: &SourceManagement,
     migration: &Migration,
 ) -> Result<Vec<Leftover>, CommandFailure> {
+    let overview: SourceOverview = api.get("overview")?;
+    let listens_for = |protocol: &str| {
+        overview
+            .listeners
+            .iter()
+            .any(|it| it.protocol.contains(protocol))
+    };
     let mut found = Vec::new();
     for it in api.exchanges()? {
         let (vhost, name) = (it.vhost, it.name);
         let place = format!(" in exchange {}", MoveName { vhost, name });
-        found.push(Leftover::new(
-            "delayed",
-            it.messages_delayed,
-            "delayed message",
-            &place,
-        ));
+        found.push(
+            Leftover::new("delayed", it.messages_delayed, "delayed message", &place).delayed(),
+        );
     }
     for (name, it) in api.queues()? {
         if let Some(copy) = migration.moves.get(&name).filter(|_| it.is_stream()) {
@@ -37,12 +41,12 @@ pub(super) fn read(
                     format!(" in stream {name}, which is copied without the offsets of its readers")
                 }
             };
-            found.push(Leftover::new(
-                "stream",
-                it.messages.unwrap_or(0),
-                "message",
-                &rest,
-            ));
+            let mut left = Leftover::new("stream", it.messages.unwrap_or(0), "message", &rest);
+            // Only readers of the stream protocol store offsets.
+            if copy.stream_port().is_some() || !listens_for("stream") {
+                left.fate = LeftoverFate::Expected;
+            }
+            found.push(left);
         }
     }
     // A source that collects no statistics refuses the list.
@@ -55,10 +59,12 @@ pub(super) fn read(
         }
         Err(_) => Leftover::unknown("transactions", "open transactions"),
     });
-    if api.get::<SourceOverview>("overview")?.is_troika() {
+    if overview.is_troika() {
         for vhost in api.vhosts()? {
             found.extend(troika::leftovers(api, &vhost));
         }
+    } else if listens_for("mqtt") {
+        found.push(Leftover::unknown("retained", "MQTT's retained messages"));
     }
     Ok(found)
 }

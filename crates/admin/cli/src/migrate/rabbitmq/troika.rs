@@ -88,7 +88,7 @@ pub(super) fn leftovers(api: &SourceManagement, vhost: &str) -> Vec<Leftover> {
             None => Leftover::unknown("retained", &format!("retained messages{place}")),
         },
     );
-    found.push(match ScheduledMessages::read(api, vhost) {
+    let scheduled = match ScheduledMessages::read(api, vhost) {
         Ok(all) if all.complete => Leftover::new(
             "scheduled",
             all.jobs().count() as u64,
@@ -96,7 +96,8 @@ pub(super) fn leftovers(api: &SourceManagement, vhost: &str) -> Vec<Leftover> {
             &place,
         ),
         Ok(_) | Err(_) => Leftover::unknown("scheduled", &format!("scheduled messages{place}")),
-    });
+    };
+    found.push(scheduled.delayed());
     found
 }
 

@@ -93,7 +93,9 @@ impl MasterState {
             ),
         ];
         let present = all.into_iter().filter(|(_, number, _)| *number > 0);
-        Vec::from_iter(present.map(|(kind, number, noun)| Leftover::new(kind, number, noun, "")))
+        Vec::from_iter(
+            present.map(|(kind, number, noun)| Leftover::new(kind, number, noun, "").delayed()),
+        )
     }
 
     /// Whether a queue can report a lowest offset whose message has expired. Apache 4 keeps it if all messages have

@@ -47,6 +47,9 @@ const LAG_S: u64 = 6;
 const NOT_CARRIED_OVER: &str = "not carried over: store times, offsetMsgId, message traces, \
                                 setConsumeMode, and messages that a POP consumer has not acknowledged";
 
+/// Why a retry topic without a group stays at the source.
+pub(super) const HAS_RETRIES: &str = "it has retries of POP, or of a deleted group";
+
 type Masters = BTreeMap<String, MasterState>;
 
 pub(super) struct RocketmqMigration {
@@ -76,7 +79,7 @@ fn reason_to_leave(name: &str, topic: &SourceTopic<'_>, masters: &Masters) -> Op
     } else if topic.has_lite_topics() {
         Some("the messages and offsets of lite topics are not copied")
     } else if SourceTopic::is_orphaned(name, masters) {
-        Some("it has retries of POP, or of a deleted group")
+        Some(HAS_RETRIES)
     } else if !topic.is_readable() {
         Some("not all of its queues can be read: see mqadmin updateTopic -p and -r")
     } else {

@@ -196,7 +196,8 @@ public final class Migration {
         session.createProducer(new ActiveMQQueue("late")).send(message);
       }
     });
-    JsonNode checked = brokers.migrate("cutover", "--idle", "1", "--timeout", "100");
+    brokers.isRefused("1 repeating schedule", "cutover", "--unverified", "--idle", "1", "--timeout", "100");
+    JsonNode checked = brokers.migrate("cutover", "--unverified", "--partial", "--idle", "1", "--timeout", "100");
     s.equal(0, checked.path("left").size(), "the queues with messages at the source");
     s.equal("equal", queue(checked, "late").path("check").asText(), "the check of a queue without faults");
     s.equal(List.of("at once", "when due"), here.texts("late", 2), "the messages of the new queue");
@@ -257,7 +258,7 @@ public final class Migration {
       brokers.bridge("resume", "migrate:" + name);
     }
     brokers.isRefused("did not arrive", "cutover", "--idle", "0", "--timeout", "60");
-    JsonNode checked = brokers.migrate("cutover", "--idle", "0", "--force");
+    JsonNode checked = brokers.migrate("cutover", "--idle", "0", "--force", "--partial");
     s.equal(List.of("consumed 3", "missing 5", "missing 1"), queues.stream().map(name -> queue(checked, name))
         .map(it -> it.path("check").asText() + " " + it.path("difference")).toList(), "the checks");
     s.ok("a cutover tells purged and expired messages from those of the source's own consumers");
@@ -271,7 +272,10 @@ public final class Migration {
     });
     brokers.start("--only", "^back$");
     brokers.isRefused("1 scheduled message", "cutover", "--timeout", "0");
-    brokers.migrate("cutover", "--leave-delayed", "--idle", "0", "--timeout", "30");
+    if (!brokers.isOriginal) {
+      brokers.isRefused("does not report", "cutover", "--leave-delayed", "--idle", "0", "--timeout", "30");
+    }
+    brokers.migrate("cutover", "--leave-delayed", "--partial", "--idle", "0", "--timeout", "30");
     s.ok("--leave-delayed gives up a scheduled message");
   }
 

@@ -445,7 +445,7 @@ public final class Migration {
       producer.send(message, queue);
       Thread.sleep(5);
     }
-    String text = brokers.expect(0, "migrate cutover --verify --idle 0 --timeout 100",
+    String text = brokers.expect(0, "migrate cutover --verify --partial --idle 0 --timeout 100",
         "left at the source", "1 delayed or retried message", "has ended");
     s.await("none waits", () -> !brokers.troika(0, "scheduled list").contains("Due"));
     attempt("all are due", () -> ours.maxOffset(queue) >= earliest.size());
