@@ -1,5 +1,7 @@
 //! Checks and finishes the files of a backup.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,6 +13,9 @@ use troika::backup_format::LogEnd;
 
 use super::error::{BackupError, store_error};
 use super::progress::Progress;
+
+/// A killed server leaves at least this many zeros in its last segment: the room for the seal is larger.
+const ROOM_BYTES_MIN: usize = 128;
 
 fn damaged(dir: &Path, damage: impl ToString) -> BackupError {
     BackupError::Damaged {
@@ -103,9 +108,42 @@ fn cause_in(dir: &Path, damage: &StoreError) -> String {
     format!("{:?} is missing", damage.file())
 }
 
+/// Why the log of files without a manifest may lack its end. Every backup and every orderly stop ends with a seal.
+/// `None` also if other damage hides the end.
+pub fn missing_end(dir: &Path) -> Option<String> {
+    let directory = OfflineDataDir::open(dir).ok()?;
+    let survey = directory.survey();
+    if let Some(cut) = &survey.cut_end {
+        return Some(format!(
+            "its log is cut short after offset {} of {:?}",
+            cut.offset, cut.file
+        ));
+    }
+    let Some(last) = survey.segments.last() else {
+        return Some("it has no log".to_owned());
+    };
+    let SegmentState::Needed { end, sealed: false } = last.state else {
+        return None;
+    };
+    let mut tail = [0; ROOM_BYTES_MIN];
+    let start = last
+        .bytes
+        .checked_sub(ROOM_BYTES_MIN as u64)
+        .filter(|start| *start >= end);
+    let read = |start| File::open(dir.join(&last.file))?.read_exact_at(&mut tail, start);
+    let has_room = start.map(read).is_some_and(|read| read.is_ok()) && tail == [0; ROOM_BYTES_MIN];
+    (!has_room).then(|| format!("its log is cut short after offset {end} of {:?}", last.file))
+}
+
+/// Fails with the reason of [`missing_end`].
+pub fn check_log_end(dir: &Path) -> Result<(), BackupError> {
+    missing_end(dir).map_or(Ok(()), |reason| Err(damaged(dir, reason)))
+}
+
 /// For files without a manifest: checks every checksum, and that a server would start.
 pub fn verify(dir: &Path, progress: &Progress) -> Result<(), BackupError> {
     progress.step("verifying", None);
+    check_log_end(dir)?;
     let directory = open(dir, Arc::new(ReadOnlyDisk::new(dir)))?;
     let mut counted_bytes = 0;
     for step in directory.survey().verify() {

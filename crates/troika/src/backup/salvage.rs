@@ -11,6 +11,7 @@ use engine::offline::RepairSubject;
 use store::{BackupFile, BackupFileReader, Disk, FileDisk, ReadOnlyDisk, ReadableDisk, StoreError};
 use troika::backup_format::{ArchiveError, ArchivePart, FileSum, Manifest, read_archive};
 
+use super::check::missing_end;
 use super::create::Backup;
 use super::directory_writer::{DirectoryWriter, SpaceCheck};
 use super::error::{BackupError, io_error, store_error};
@@ -91,6 +92,7 @@ impl DamagedSource {
         } else {
             RepairSubject::Copy
         };
+        let fault = fault.or_else(|| manifest.is_none().then(|| missing_end(dir)).flatten());
         repair(dir, subject, fault, progress)?;
         Ok(Unpacked::new(bytes, manifest))
     }

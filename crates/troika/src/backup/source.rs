@@ -22,7 +22,7 @@ use troika::backup_format::{
     ArchivePart, FileSum, LogEnd, MANIFEST_BYTES_MAX, Manifest, ManifestError, read_archive,
 };
 
-use super::check::{check_start, finish_log, leave_cluster, verify};
+use super::check::{check_log_end, check_start, finish_log, leave_cluster, verify};
 use super::directory_writer::{DirectoryWriter, SpaceCheck};
 use super::error::{BackupError, io_error, store_error};
 use super::progress::Progress;
@@ -118,6 +118,10 @@ impl Source {
         let manifest = match self {
             Source::Archive(mut input) => read_archive(&mut input, &mut take)?,
             Source::Directory(path, manifest) => {
+                if manifest.is_none() {
+                    // A server's directory has a record of its last sync, which is not copied.
+                    check_log_end(&path)?;
+                }
                 read_directory(&path, manifest.as_ref(), &mut take)?;
                 carry_report(&path, dir)?;
                 manifest
@@ -155,7 +159,10 @@ impl Source {
         {
             match manifest {
                 Some(manifest) => check_end(path, manifest)?,
-                None => warn_of_missing_manifest(),
+                None => {
+                    check_log_end(path)?;
+                    warn_of_missing_manifest();
+                }
             }
             return Ok(OpenedBackup::InPlace(path.clone()));
         }
@@ -187,8 +194,8 @@ fn check_end(dir: &Path, manifest: &Manifest) -> Result<(), BackupError> {
 
 fn warn_of_missing_manifest() {
     complain(format_args!(
-        "warning: this backup has no manifest, so nothing shows whether the end of its log is missing; compare the \
-         numbers of messages with those that you expect"
+        "warning: this backup has no manifest, so nothing shows whether its newest files are missing as a whole; \
+         compare the numbers of messages with those that you expect"
     ));
 }
 

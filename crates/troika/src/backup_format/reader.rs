@@ -3,7 +3,7 @@
 //! - The caller gets only names for which [`is_listable`] holds, each once. It never gets a path, a mode or an owner
 //!   from the archive.
 //! - The files of the backup may lie in any one folder, in any order. Other plain files are skipped. Links and devices
-//!   are refused.
+//!   are refused, and so is a file of the backup in a sparse format that the library does not read.
 //! - Memory is limited by [`HEADERS_BYTES_MAX`], [`ENTRIES_MAX`] and [`MANIFEST_BYTES_MAX`].
 //!
 //! The caller must discard the files unless the result is `Ok`: the checksums come last.
@@ -71,6 +71,10 @@ pub enum ArchiveError {
     Trailer,
     #[error("its entry {0:?} is a link or a device, and a backup has only plain files")]
     NoPlainFile(String),
+    #[error(
+        "its entry {0:?} is a sparse file of the pax format; unpack it with tar, and restore the directory"
+    )]
+    Sparse(String),
     #[error("its entry {0:?} has an absolute path, or one with \"..\"")]
     Outside(String),
     #[error("it has {0:?} twice")]
@@ -129,6 +133,7 @@ pub fn read_archive<E: From<ArchiveError>>(
         meter.allowed_bytes.set(u64::MAX);
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let bytes = entry.size();
+        refuse_sparse(&mut entry, &path)?;
         let name = contents.admit(&path, entry.header().entry_type(), bytes)?;
         let file = name.filter(|name| is_listable(name));
         if let Some(name) = file {
@@ -161,6 +166,26 @@ pub fn read_archive<E: From<ArchiveError>>(
     meter.allowed_bytes.set(TRAILER_BYTES_MAX);
     read_trailer(archive.into_inner(), &mut buffer)?;
     Ok(contents.finish()?)
+}
+
+/// Such an entry has its true name in an attribute, and a map of its holes before its bytes. bsdtar writes these.
+fn refuse_sparse(entry: &mut tar::Entry<'_, impl Read>, path: &str) -> Result<(), ArchiveError> {
+    if !entry.header().entry_type().is_file() {
+        return Ok(());
+    }
+    let attributes = entry.pax_extensions().map_err(ArchiveError::Unreadable)?;
+    let mut name = None;
+    for attribute in attributes.into_iter().flatten().flatten() {
+        match attribute.key_bytes().strip_prefix(b"GNU.sparse.") {
+            Some(b"name") => name = Some(String::from_utf8_lossy(attribute.value_bytes())),
+            Some(_) => name = name.or(Some(path.into())),
+            None => {}
+        }
+    }
+    match name.filter(|name| split_folder(name).is_some()) {
+        Some(name) => Err(ArchiveError::Sparse(quoted(&name))),
+        None => Ok(()),
+    }
 }
 
 /// The library stops at the first of the two blocks of zeros, or at the end of the input. Reading on also verifies the

@@ -185,7 +185,14 @@ fn a_queue_gets_only_the_messages_that_it_lacks() {
     );
 
     done(dir, "queue purge orders");
-    says(&done(dir, RESTORE), &["restored 0 messages", "--again"]);
+    says(
+        &fails(dir, RESTORE, 1),
+        &["at least 4 messages", "--again", "--partial"],
+    );
+    says(
+        &done(dir, &format!("{RESTORE} --partial")),
+        &["restored 0 messages"],
+    );
     done(dir, &format!("{RESTORE} --again"));
     says(
         &done(dir, "restore later --queue orders"),
@@ -706,8 +713,8 @@ fn a_topic_keeps_its_offsets_and_those_of_its_groups() {
     done(dir, "topic declare events --queues 1");
     done(dir, "send events paid --body early");
     says(
-        &done(dir, "restore copy --topic events"),
-        &["not restored: the consumers' offsets"],
+        &fails(dir, "restore copy --topic events", 1),
+        &["the consumers' offsets", "--partial"],
     );
     holds(dir, "events", &["early", "read", "unread"]);
 }
@@ -774,7 +781,7 @@ fn all_protocols_come_back_from_the_last_release() {
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     copy(&fixture("a68551c2/cluster/2"), &dir.join("copy"));
-    let words = "restore copy --vhost /";
+    let words = "restore copy --vhost / --partial";
     let plan = done(dir, &format!("{words} --dry-run"));
     says(&plan, &["XA transactions", "wills", "history"]);
     // A migration had suspended its limit of one message.

@@ -3,7 +3,7 @@
 //! Each step of a source waits for an fsync. So a group of sources takes its steps together: all begin, then they store
 //! their batches in rounds, and then all finish.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use api::restore::{
@@ -25,6 +25,8 @@ pub struct CopiedMessages {
     pub restored: u64,
     pub present: u64,
     pub earlier: u64,
+    /// Of `earlier`, those of each queue.
+    pub earlier_by_queue: BTreeMap<String, u64>,
     pub expired: u64,
     pub damaged: u64,
     /// The labels of the sources whose offsets do not fit their target.
@@ -138,7 +140,7 @@ impl<'c> MessageCopy<'c> {
         };
         self.total.restored += stored.restored;
         self.total.present += stored.present;
-        self.total.earlier += stored.earlier;
+        self.count_earlier(source.0, stored.earlier);
         self.total.expired += stored.expired;
         let advice = "make room, or raise the limit, and the same command continues the restore";
         match stored.full {
@@ -148,7 +150,7 @@ impl<'c> MessageCopy<'c> {
     }
 
     fn close(&mut self, (source, steps): BegunSource<'c>, fault: Option<String>) {
-        self.total.earlier += steps.earlier;
+        self.count_earlier(source, steps.earlier);
         self.total.damaged += steps.damaged;
         if let Some(why) = fault {
             self.note_fault(source, &why);
@@ -171,6 +173,13 @@ impl<'c> MessageCopy<'c> {
             }
         }
         Ok(())
+    }
+
+    fn count_earlier(&mut self, source: &MessageSource, messages: u64) {
+        self.total.earlier += messages;
+        if let (RestoreTarget::Queue(name), 1..) = (&source.transfer.target, messages) {
+            *self.total.earlier_by_queue.entry(name.clone()).or_default() += messages;
+        }
     }
 
     fn note_fault(&mut self, source: &MessageSource, why: &str) {

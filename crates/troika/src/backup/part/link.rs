@@ -42,6 +42,14 @@ impl<'s> ServerLink<'s> {
         Some(client.ask(&question::disk()).ok()?.result.nodes)
     }
 
+    /// The ready and unacknowledged messages of a queue.
+    pub fn queue_length(&self, vhost: &str, name: &str) -> Option<u64> {
+        let mut client = ControlClient::connect(&self.data_dir).ok()?;
+        let shown = client.ask(&question::show_queue(vhost.into(), name.into()));
+        let queue = shown.ok()?.result.queue;
+        Some(queue.ready + queue.unacknowledged)
+    }
+
     /// Returns the result or the refusal of each request. They must have different targets.
     pub fn ask_together<T: DeserializeOwned>(
         &self,

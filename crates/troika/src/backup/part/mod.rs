@@ -64,6 +64,9 @@ pub struct PartOptions {
     /// Fill empty queues again that an earlier restore has filled
     #[arg(long, requires = "part")]
     again: bool,
+    /// Succeed although offsets or messages stay out that no repetition can restore
+    #[arg(long, requires = "part")]
+    partial: bool,
     /// Only say what the restore of a queue, topic or virtual host would do
     #[arg(long, requires = "part")]
     dry_run: bool,
@@ -126,10 +129,37 @@ pub fn restore(
     if !options.yes && has_person() && !agrees("Restore?")? {
         return Err("nothing was changed".to_owned().into());
     }
-    match execute(&link, room, &reader, &part, options)? {
-        0 => Ok(()),
-        _ => Err("the restore is incomplete".to_owned().into()),
+    let total = execute(&link, room, &reader, &part, options)?;
+    if total.incomplete > 0 {
+        return Err("the restore is incomplete".to_owned().into());
     }
+    let lacking = lacking(&link, &part, &total);
+    if options.partial || lacking.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "the server still lacks\n  {}\n--partial accepts that",
+        lacking.join("\n  ")
+    )
+    .into())
+}
+
+/// What the backup has, and the server lacks after a restore without faults.
+fn lacking(link: &ServerLink<'_>, part: &BackupPart, total: &CopiedMessages) -> Vec<String> {
+    let mut lines = Vec::from_iter(part.unrestorable.iter().cloned());
+    let offsets = total.without_offsets.iter();
+    lines.extend(offsets.map(|label| format!("the consumers' offsets in {label}")));
+    for (queue, earlier) in &total.earlier_by_queue {
+        let length = link.queue_length(&part.vhost, queue).unwrap_or(0);
+        if let gone @ 1.. = earlier.saturating_sub(length) {
+            lines.push(format!(
+                "at least {} of queue \"{queue}\", which an earlier restore has handled and which were consumed or \
+                 removed since; --again fills an empty queue, and --as another one",
+                count(gone)
+            ));
+        }
+    }
+    lines
 }
 
 fn open_reader(dir: &Path) -> Result<BackupReader, BackupError> {
@@ -229,15 +259,15 @@ fn say_plan(
         .sum())
 }
 
-/// Returns the number of objects and sources that are not restored, or not completely.
+/// A refused definition counts as an incomplete source.
 fn execute<'l>(
     link: &'l ServerLink<'l>,
     room: DiskRoom<'l>,
     reader: &BackupReader,
     part: &BackupPart,
     options: &PartOptions,
-) -> Result<usize, CommandFailure> {
-    let mut faults = define(link, part, &part.namespace)?
+) -> Result<CopiedMessages, CommandFailure> {
+    let refusals = define(link, part, &part.namespace)?
         + define(link, part, &part.policies)?
         + define(link, part, &part.first)?;
     let progress = Progress::start();
@@ -253,12 +283,12 @@ fn execute<'l>(
         again: options.again,
         total: CopiedMessages::default(),
     };
-    let total = copy.run(&part.sources)?;
+    let mut total = copy.run(&part.sources)?;
     drop(progress);
-    faults += total.incomplete;
-    faults += define(link, part, &part.last)? + define(link, part, &part.openings)?;
+    total.incomplete +=
+        refusals + define(link, part, &part.last)? + define(link, part, &part.openings)?;
     say_result(&total);
-    Ok(faults)
+    Ok(total)
 }
 
 fn say_result(total: &CopiedMessages) {

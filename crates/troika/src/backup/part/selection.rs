@@ -40,6 +40,8 @@ pub struct BackupPart {
     pub openings: Vec<PartDefinition>,
     /// What is not restored.
     pub notes: BTreeSet<String>,
+    /// The notes that name messages which no consumer has got yet.
+    pub unrestorable: BTreeSet<String>,
 }
 
 pub struct PartDefinition {
@@ -294,7 +296,7 @@ impl<'r> PartSelection<'r> {
         let mut waiting = node.log_state().timers().waiting();
         if let Some((_, pages)) = waiting.find(|(queue, _)| *queue == id) {
             let (messages, name) = (pages.live(), &queue.spec.name);
-            self.note(format!(
+            self.note_messages(format!(
                 "delayed messages ({messages}) that waited for room in \"{name}\""
             ));
         }
@@ -330,7 +332,9 @@ impl<'r> PartSelection<'r> {
             .branches()
             .flat_map(|(number, _)| state.prepared_messages(number));
         if sends.any(|head| head.destinations.as_slice().iter().any(|it| is_own(*it))) {
-            self.note("the messages of XA transactions that were prepared and not committed");
+            self.note_messages(
+                "the messages of XA transactions that were prepared and not committed".into(),
+            );
         }
     }
 
@@ -560,6 +564,11 @@ impl<'r> PartSelection<'r> {
 
     fn define(&mut self, label: String, fact: &TopologyFact) {
         self.part.first.push(object(label, fact));
+    }
+
+    fn note_messages(&mut self, note: String) {
+        self.part.unrestorable.insert(note.clone());
+        self.note(note);
     }
 
     fn note(&mut self, note: impl Into<String>) {

@@ -161,6 +161,35 @@ fn a_repacked_archive_has_the_same_files() {
 }
 
 #[test]
+fn a_sparse_file_of_the_pax_format_is_refused_if_the_backup_needs_it() {
+    let name = |name: &'static str| ("GNU.sparse.name", name.as_bytes());
+    for (path, attribute, is_needed) in [
+        (
+            "log/GNUSparseFile.0/0000000001.log",
+            name("log/0000000001.log"),
+            true,
+        ),
+        (
+            "log/0000000001.log",
+            ("GNU.sparse.size", &b"4096"[..]),
+            true,
+        ),
+        ("log/GNUSparseFile.0/spare-1", name("log/spare-1"), false),
+    ] {
+        let mut builder = Builder::new(Vec::new());
+        builder.append_pax_extensions([attribute]).unwrap();
+        for path in [path, "node"] {
+            builder
+                .append(&header(path, EntryType::Regular, 0), io::empty())
+                .unwrap();
+        }
+        let refusal = unpack(&builder.into_inner().unwrap()).err();
+        let is_refused = refusal.map(|it| it.to_string().contains("is a sparse file"));
+        assert_eq!(is_refused, is_needed.then_some(true), "{path}");
+    }
+}
+
+#[test]
 fn an_entry_that_no_backup_has_is_refused_with_its_cause() {
     use EntryType::{Block, Char, Fifo, GNULongName, Link, Regular, Symlink, XHeader};
 

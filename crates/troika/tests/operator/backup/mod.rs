@@ -1,5 +1,6 @@
 //! Backups of a running server, and what is restored from them.
 
+mod cut;
 mod damaged;
 mod format;
 mod interrupted;
