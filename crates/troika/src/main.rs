@@ -26,6 +26,7 @@ mod inspect;
 mod logging;
 mod memory;
 mod port_options;
+mod profile_check;
 mod rabbitmq_server;
 #[cfg(test)]
 mod reference;
@@ -199,27 +200,40 @@ struct ToolArguments {
 }
 
 fn main() -> ExitCode {
-    let mut words = std::env::args_os();
-    let program = words.next().unwrap_or_default();
-    let words = words.map(|word| word.to_string_lossy().into_owned());
-    if let Some(tool) = RabbitmqTool::of_program(&program) {
-        return rabbitmqctl::run(tool, &words.collect::<Vec<_>>(), cluster::take_over_stopped);
-    }
-    if cli::rabbitmqadmin::is_program(&program) {
-        return cli::rabbitmqadmin::run(&words.collect::<Vec<_>>());
-    }
-    let words = rabbitmq_server::with_usual_words(std::env::args_os().collect());
-    let words = rocketmq::with_usual_words(words);
-    let words = activemq::with_usual_words(words);
-    let words = serve::with_implied_command(words);
-    let words = cli::with_options_last(words);
-    match parse(words).and_then(run) {
+    match start(std::env::args_os().collect()) {
         Ok(exit_code) => exit_code,
         Err(CommandFailure { text, exit_code }) => {
             complain(format_args!("{text}"));
             ExitCode::from(exit_code)
         }
     }
+}
+
+fn start(mut words: Vec<OsString>) -> Result<ExitCode, CommandFailure> {
+    let program = words.first().cloned().unwrap_or_default();
+    let tool = RabbitmqTool::of_program(&program);
+    if tool.is_some() || cli::rabbitmqadmin::is_program(&program) {
+        words[0] = tool
+            .map_or(cli::rabbitmqadmin::NAME, RabbitmqTool::name)
+            .into();
+        profile_check::check(&words, Cli::command)?;
+        let words = Vec::from_iter(
+            words[1..]
+                .iter()
+                .map(|word| word.to_string_lossy().into_owned()),
+        );
+        return Ok(match tool {
+            Some(tool) => rabbitmqctl::run(tool, &words, cluster::take_over_stopped),
+            None => cli::rabbitmqadmin::run(&words),
+        });
+    }
+    let words = rabbitmq_server::with_usual_words(words);
+    let words = rocketmq::with_usual_words(words);
+    let words = activemq::with_usual_words(words);
+    let words = serve::with_implied_command(words);
+    let words = cli::with_options_last(words);
+    profile_check::check(words.get(1..).unwrap_or_default(), Cli::command)?;
+    run(parse(words)?)
 }
 
 /// Prints help and wrong usage itself, and then exits.

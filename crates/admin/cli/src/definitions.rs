@@ -22,14 +22,19 @@ use crate::failure::CommandFailure;
 #[derive(Subcommand)]
 pub enum DefinitionsVerb {
     /// Print users, virtual hosts, policies, queues, exchanges, bindings, topics and groups
+    ///
+    /// Fails afterwards if the server has definitions that the format lacks, such as secret keys.
     Export {
         /// Export one virtual host, for import into another
         #[arg(long, value_name = "NAME")]
         vhost: Option<String>,
+        /// Succeed although the format lacks some definitions
+        #[arg(long)]
+        partial: bool,
     },
     /// Create what a file contains; existing queues, exchanges, bindings and topics stay as they are
     ///
-    /// Fails if the server refuses an object, and lists those. The others are created.
+    /// Fails if the server refuses an object or uses only a part of it, and lists those. The others are created.
     Import {
         /// A file from Troika, RabbitMQ or `mqadmin exportMetadata`; - for standard input
         file: PathBuf,
@@ -39,6 +44,9 @@ pub enum DefinitionsVerb {
         /// Only print what would be created, changed or refused
         #[arg(long)]
         dry_run: bool,
+        /// Succeed although a part of the file has no effect
+        #[arg(long)]
+        partial: bool,
     },
 }
 
@@ -46,14 +54,23 @@ const NOTE_COLUMNS: [&str; 5] = fields!(DefinitionNote: outcome, category, vhost
 
 pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
-        DefinitionsVerb::Export { vhost } => {
+        DefinitionsVerb::Export { vhost, partial } => {
+            config::private_file::restrict_output();
             let (rows, document) = server.call(&ControlRequest::ExportDefinitions { vhost })?;
+            let lacking = left_out(&rows);
             print_json(&join_definitions(document, rows));
+            if let Some(text) = lacking.filter(|_| !partial) {
+                return Err(format!(
+                    "{text}\n`troika backup` has them; --partial accepts the export as it is"
+                )
+                .into());
+            }
         }
         DefinitionsVerb::Import {
             file,
             vhost,
             dry_run,
+            partial,
         } => {
             let (definitions, repeated) = read(&file)?;
             let question = match dry_run {
@@ -70,6 +87,12 @@ pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), 
                 print_import(&kept, &notes);
             }
             check_refused(&notes)?;
+            if !partial {
+                let checked = check_none(&notes, DefinitionOutcome::Approximated);
+                checked.map_err(|text| {
+                    format!("{text}\nthe rest is as defined; --partial accepts that")
+                })?;
+            }
         }
     }
     Ok(())
@@ -92,8 +115,12 @@ fn is_refused(note: &DefinitionNote) -> bool {
 
 /// Fails with a line for each object that the server has refused.
 pub(crate) fn check_refused(notes: &[DefinitionNote]) -> Result<(), String> {
-    let refused = notes.iter().filter(|note| is_refused(note));
-    let lines: Vec<String> = refused
+    check_none(notes, DefinitionOutcome::Refused)
+}
+
+fn check_none(notes: &[DefinitionNote], outcome: DefinitionOutcome) -> Result<(), String> {
+    let found = notes.iter().filter(|note| note.outcome == outcome);
+    let lines: Vec<String> = found
         .map(|note| {
             let text = |text: &str| shown(&text.into());
             let vhost = note.vhost.as_deref();
@@ -104,9 +131,10 @@ pub(crate) fn check_refused(notes: &[DefinitionNote]) -> Result<(), String> {
         .collect();
     match lines.len() as u64 {
         0 => Ok(()),
-        refused => Err(format!(
-            "refused {}:{}",
-            count(refused, "object"),
+        objects => Err(format!(
+            "{} {}:{}",
+            outcome.name(),
+            count(objects, "object"),
             lines.concat()
         )),
     }
@@ -127,6 +155,12 @@ fn read(file: &Path) -> Result<(Value, Option<DefinitionNote>), String> {
     let text = text.map_err(|error| unusable(&error))?;
     let document = serde_json::from_str(&text).map_err(|error| unusable(&error))?;
     Ok((document, definitions::repeated_key(text.as_bytes())))
+}
+
+/// Lists what an export with these rows lacks.
+pub fn left_out(rows: &[Value]) -> Option<String> {
+    let lines = Vec::from_iter(rows.iter().filter_map(Value::as_str));
+    (!lines.is_empty()).then(|| format!("the export lacks\n  {}", lines.join("\n  ")))
 }
 
 /// Puts the objects of an export, each as `{CATEGORY: OBJECT}`, into the document.

@@ -1,7 +1,7 @@
 //! Commands that ask a running server: `troika status`, `list`, and `queue`, `connection` and other
 //! kinds of objects with a verb.
 //!
-//! Exit codes: 0 done, 1 refused, 2 wrong usage, 3 no server can be reached.
+//! Exit codes: 0 done, 1 refused or incomplete, 2 wrong usage, 3 no server can be reached.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -93,7 +93,7 @@ pub use changes::{
 };
 pub use damage::{DamageVerb, report_damage};
 pub use dead_letters::{DeadLettersVerb, dead_letters};
-pub use definitions::{DefinitionsVerb, definitions, join_definitions};
+pub use definitions::{DefinitionsVerb, definitions, join_definitions, left_out};
 pub use diagnosis::diagnose;
 pub use disk::{DiskOptions, disk};
 pub use explain::{ExplainOptions, explain};
@@ -124,7 +124,7 @@ pub use user::{UserVerb, change_user};
 pub use vhost::{VhostVerb, change_vhost};
 
 /// The profile of commands that name no server.
-const PROFILE_VARIABLE: &str = "TROIKA_PROFILE";
+pub const PROFILE_VARIABLE: &str = "TROIKA_PROFILE";
 
 /// Which server is asked, and how its answer is printed.
 #[derive(Args)]
@@ -170,8 +170,9 @@ impl ServerOptions {
     /// A local server that is named is no remote one.
     fn profile(&self) -> Option<String> {
         let is_local = self.data_dir.is_some() || self.config.is_some();
-        let default = || env::var(PROFILE_VARIABLE).ok().filter(|_| !is_local);
-        self.profile.clone().or_else(default)
+        let default = env::var_os(PROFILE_VARIABLE).filter(|_| !is_local);
+        let default = default.map(|name| name.to_string_lossy().into_owned());
+        self.profile.clone().or(default)
     }
 
     fn ask<Row, Done>(

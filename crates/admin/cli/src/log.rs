@@ -81,6 +81,7 @@ impl LogOptions {
 }
 
 pub fn report(options: &ReportOptions) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let report = create_report(&|request| options.server.call(request))?;
     print_json(&to_json(&report));
     Ok(())

@@ -8,7 +8,7 @@ use api::question;
 use api::request::ChangeRequest;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
-use terminal::say::{complain, printable, say};
+use terminal::say::{printable, say};
 
 use super::ServerOptions;
 use super::consent::ConsentOption;
@@ -125,6 +125,7 @@ pub struct PeekOptions {
 }
 
 pub fn peek(options: PeekOptions, server: &ServerOptions) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let PeekOptions {
         name,
         history,
@@ -152,7 +153,9 @@ pub fn peek(options: PeekOptions, server: &ServerOptions) -> Result<(), CommandF
             print_messages(&found.rows, |row| print_message(row, server.format()));
         }
         if !found.result.complete {
-            complain(format_args!("the search ended after 20 s; more may match"));
+            return Err("the search ended after 20 s; more may match"
+                .to_owned()
+                .into());
         }
         Ok(())
     })

@@ -35,6 +35,7 @@ fn can_ask() -> bool {
 
 /// Prints the hash of a password.
 pub fn hash_password() -> Result<(), String> {
+    config::private_file::restrict_output();
     let password = read_secret("password")?;
     let hash = config::password::hash(password.as_bytes()).map_err(|e| e.to_string())?;
     say!("{hash}");

@@ -75,6 +75,7 @@ struct Receiver<'s> {
 }
 
 pub fn receive(options: ReceiveOptions) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let server = &options.server;
     let source = options.source.on(server)?;
     let name = shown_text(&source.name);

@@ -74,6 +74,7 @@ fn list(
     limit: usize,
     server: &ServerOptions,
 ) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let found = server.ask_printing_rows(&question::scheduled(ScheduledRequest {
         selection,
         limit,

@@ -68,6 +68,7 @@ impl SourceOptions {
 }
 
 pub fn tail(options: TailOptions) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let server = &options.server;
     let mut request = TailRequest {
         source: options.source.on(server)?,

@@ -91,6 +91,7 @@ enum FirehoseVerb {
 }
 
 pub fn trace(options: TraceOptions) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     match options.firehose {
         Some(FirehoseVerb::On { place, server }) => set_firehose(place, &server, true),
         Some(FirehoseVerb::Off { place, server }) => set_firehose(place, &server, false),

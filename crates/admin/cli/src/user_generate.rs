@@ -49,6 +49,7 @@ pub fn generate_users(
     options: GenerateOptions,
     server: &ServerOptions,
 ) -> Result<(), CommandFailure> {
+    config::private_file::restrict_output();
     let mut names = options.names;
     if let Some(file) = &options.file {
         let listed = user_names::read(file);

@@ -13,7 +13,7 @@ use remoting::body::{BrokerData, ClusterInfo, TopicList, TopicRouteData, from_sl
 use remoting::client::RemotingClient;
 use remoting::json::Json;
 use remoting::{RequestCode, Version};
-use terminal::say::{complain_plainly, say};
+use terminal::say::say;
 
 use crate::connection::{RemotingAnswer, RemotingConnection};
 
@@ -58,8 +58,9 @@ impl AdminClient {
         let wants_tls =
             |name: &&str| env::var(name).is_ok_and(|it| it.contains("-Dtls.enable=true"));
         if let Some(name) = ["JAVA_OPT", "JAVA_OPT_EXT"].into_iter().find(wants_tls) {
-            complain_plainly(&format!(
-                "mqadmin: warning: -Dtls.enable=true in {name} has no effect; only Apache's mqadmin has TLS"
+            return Err(format!(
+                "{name} has -Dtls.enable=true, but only Apache's mqadmin has TLS; use that, or unset {name} to \
+                 connect without TLS"
             ));
         }
         Ok(AdminClient {

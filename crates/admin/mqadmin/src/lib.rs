@@ -34,16 +34,21 @@ mod topics;
 mod users;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use config::private_file;
 use remoting::RequestCode;
 use terminal::say::{complain_plainly, print};
 
 use client::AdminClient;
+
+/// Set by [`note_missing`].
+static IS_INCOMPLETE: AtomicBool = AtomicBool::new(false);
 
 /// Manage topics, groups, messages and settings of RocketMQ brokers. Apache's own mqadmin has further commands.
 ///
@@ -163,6 +168,22 @@ enum AdminCommand {
     SendMessage(send::SendMessageOptions),
 }
 
+impl AdminCommand {
+    /// Whether its output can have bodies, passwords or secret keys.
+    fn prints_secrets(&self) -> bool {
+        matches!(
+            self,
+            AdminCommand::User(_)
+                | AdminCommand::Account(_)
+                | AdminCommand::QueryMsgById(_)
+                | AdminCommand::QueryMsgByOffset(_)
+                | AdminCommand::PrintMsg(_)
+                | AdminCommand::PrintMsgByQueue(_)
+                | AdminCommand::ConsumeMessage(_)
+        )
+    }
+}
+
 #[derive(Args)]
 #[group(required = true, multiple = true)]
 struct ChosenBrokers {
@@ -209,7 +230,7 @@ pub fn run(words: &[String]) -> ExitCode {
 
 fn exit_code(program: &str, done: Result<(), String>) -> ExitCode {
     let Err(text) = done else {
-        return ExitCode::SUCCESS;
+        return ExitCode::from(u8::from(IS_INCOMPLETE.load(Ordering::Relaxed)));
     };
     complain_plainly(&format!("{program}: {}", text.trim_end()));
     ExitCode::FAILURE
@@ -217,6 +238,12 @@ fn exit_code(program: &str, done: Result<(), String>) -> ExitCode {
 
 fn warn(text: &str) {
     complain_plainly(&format!("mqadmin: warning: {text}"));
+}
+
+/// Names a part that the output lacks. The command prints the rest, and fails at its end.
+fn note_missing(text: &str) {
+    complain_plainly(&format!("mqadmin: {text}"));
+    IS_INCOMPLETE.store(true, Ordering::Relaxed);
 }
 
 /// `None` if it has printed the help.
@@ -255,6 +282,9 @@ fn parse(words: &[String]) -> Result<Option<AdminLine>, String> {
 
 fn execute(line: AdminLine) -> Result<(), String> {
     let client = &AdminClient::new(line.name_servers)?;
+    if line.command.prints_secrets() {
+        private_file::restrict_output();
+    }
     match line.command {
         AdminCommand::UpdateTopic(options) => topics::update(client, &options),
         AdminCommand::DeleteTopic(options) => topics::delete(client, &options),
@@ -342,7 +372,11 @@ fn save(folder: &Path, name: &str, contents: &[u8]) -> Result<String, String> {
     let written = fs::create_dir_all(folder).and_then(|()| {
         // If an old file stays, the next step fails.
         let _ = fs::remove_file(&path);
-        File::create_new(&path)?.write_all(contents)
+        let mut file = private_file::options()
+            .write(true)
+            .create_new(true)
+            .open(&path)?;
+        file.write_all(contents)
     });
     let path = path.display().to_string();
     written.map_err(|error| format!("cannot write {path}: {error}"))?;

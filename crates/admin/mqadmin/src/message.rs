@@ -10,7 +10,7 @@ use remoting::message::sys_flag::{COMPRESSED, Compression, compression};
 use remoting::message::{OffsetMessageId, RemotingRecord, inflate};
 
 use crate::java::{host_text, java_map, sort_by_hash};
-use crate::warn;
+use crate::note_missing;
 
 /// A compressed body that is larger is shown as it is stored.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
@@ -67,7 +67,7 @@ impl FoundMessage {
                 message.body = body;
                 message.record.sys_flag &= !COMPRESSED;
             }
-            None => warn(&format!(
+            None => note_missing(&format!(
                 "the body of {} stays compressed: it is damaged, or larger than {INFLATED_BYTES_MAX} bytes",
                 message.id()
             )),

@@ -22,7 +22,7 @@ use crate::queue::{BrokerQueue, queue_id};
 use crate::running_info::RunningInfo;
 use crate::table::Table;
 use crate::time::{TO_THE_MILLISECOND, time_text, timestamp};
-use crate::{boolean, save, warn};
+use crate::{boolean, note_missing, save};
 
 /// A broker returns no more messages for a unique key.
 const UNIQUE_MESSAGES_MAX: i32 = 32;
@@ -195,7 +195,7 @@ impl ByKeyOptions {
             if !answer.is(ResponseCode::QueryNotFound) {
                 let answer = answer.successful()?;
                 if !answer.remark.is_empty() {
-                    warn(&answer.remark);
+                    note_missing(&answer.remark);
                 }
                 found.extend(FoundMessage::read_all(&answer.body, address)?);
             }
@@ -396,7 +396,8 @@ fn describe(message: &FoundMessage, copy: usize) {
     let path = save(&folder, &(message.id() + &ending), &message.body);
     field(
         "Message Body Path:",
-        path.inspect_err(|why| warn(why)).unwrap_or("null".into()),
+        path.inspect_err(|why| note_missing(&format!("{why}; TMPDIR names another folder")))
+            .unwrap_or("null".into()),
     );
 }
 

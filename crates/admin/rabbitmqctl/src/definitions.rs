@@ -3,9 +3,10 @@
 use std::fs;
 use std::io::{self, Read, stdin};
 
-use api::definitions::{DefinitionOutcome, lines_of};
+use api::definitions::{DefinitionOutcome, lines_of, noticed_shortfall};
 use api::request::ControlRequest;
-use cli::join_definitions;
+use cli::{join_definitions, left_out};
+use config::private_file;
 use serde_json::Value;
 
 use super::call::Call;
@@ -28,13 +29,14 @@ pub(super) static VERBS: [CtlVerb; 2] = [
     }),
     verb(
         "import_definitions",
-        "<file_path> [--format <json | erlang>] [--skip-if-unchanged] [--timeout <timeout>]",
+        "<file_path> [--format <json | erlang>] [--skip-if-unchanged] [--partial] [--timeout <timeout>]",
         import,
     )
     .arguments(0, 1)
     .switches(&[
         switch("format", SwitchKind::Text),
         switch("skip_if_unchanged", SwitchKind::Flag),
+        switch("partial", SwitchKind::Flag),
     ])
     .banner_from(|call| match call.options.arguments.first() {
         None => "Importing definitions in JSON from standard input ...".to_owned(),
@@ -54,11 +56,16 @@ fn export(call: &Call) -> Result<Answer, CtlError> {
     check_format(call)?;
     let exported = call.relay(&ControlRequest::ExportDefinitions { vhost: None });
     let (rows, document) = exported.map_err(|error| call.failure(error))?;
+    // RabbitMQ has no such definitions, so its scripts miss nothing.
+    left_out(&rows).iter().for_each(|text| warn(text));
     let text = join_definitions(document, rows).to_string();
     match call.argument(0) {
-        "-" => Ok(Answer::Raw(text)),
+        "-" => {
+            private_file::restrict_output();
+            Ok(Answer::Raw(text))
+        }
         path => {
-            let written = fs::write(path, text);
+            let written = private_file::write(path.as_ref(), text);
             written.map_err(|error| file_error("Could not write to", path, &error))?;
             Ok(Answer::Raw(String::new()))
         }
@@ -97,6 +104,10 @@ fn import(call: &Call) -> Result<Answer, CtlError> {
     let refused = lines_of(&differences, DefinitionOutcome::Refused);
     if !refused.is_empty() {
         return Err(CtlError::new(ExitStatus::Unavailable, &refused.join("\n")));
+    }
+    if let Some(text) = noticed_shortfall(&differences).filter(|_| !call.options.is_set("partial"))
+    {
+        return Err(CtlError::new(ExitStatus::Unavailable, &text));
     }
     Ok(match (call.is_quiet(), differences.len()) {
         (true, _) => Answer::Done,

@@ -48,6 +48,7 @@ fn position(call: &Call) -> Result<usize, UsageError> {
 }
 
 fn peek(call: &Call) -> Result<Answer, CtlError> {
+    config::private_file::restrict_output();
     check_queue(call)?;
     let position = position(call).unwrap_or(1);
     match find(call, position)? {

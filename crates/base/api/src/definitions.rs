@@ -23,6 +23,9 @@ pub struct DefinitionNote {
     /// Why it is approximated or refused.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// RabbitMQ's import would use what is left out, and an application could tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_noticed: bool,
 }
 
 /// Only a preview names the objects that are created or changed.
@@ -85,6 +88,7 @@ pub fn repeated_key(text: &[u8]) -> Option<DefinitionNote> {
         vhost: None,
         name: String::new(),
         reason: format!("key {key} is repeated in one object: only its last value is used"),
+        is_noticed: false,
     })
 }
 
@@ -98,6 +102,16 @@ pub fn preview(
     definitions: Value,
 ) -> Question<DefinitionNote, ImportTotals> {
     Question::new(ControlRequest::PreviewDefinitions { vhost, definitions })
+}
+
+/// Why one of RabbitMQ's tools fails after an import. Their scripts rely on success if RabbitMQ ignores a part, too.
+pub fn noticed_shortfall(notes: &[DefinitionNote]) -> Option<String> {
+    let noticed = notes.iter().filter(|note| note.is_noticed).count();
+    (noticed > 0).then(|| {
+        format!(
+            "objects that are not as RabbitMQ would import them: {noticed}; --partial accepts that"
+        )
+    })
 }
 
 /// A line for each object with this outcome. For RabbitMQ's tools.

@@ -34,6 +34,7 @@ mod other_data;
 pub mod password;
 mod password_rule;
 pub mod plain_acl;
+pub mod private_file;
 mod rabbitmq_node;
 mod rabbitmq_plugins;
 mod renamed;

@@ -1,9 +1,9 @@
 //! The defaults of `troika rabbitmq-server`: name, cookie, ports and data directory, from RabbitMQ's variables. Every
 //! other source of settings overrides them.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{OpenOptionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
@@ -290,12 +290,8 @@ fn write_cookie(file: &Path) -> io::Result<()> {
         .map(|pair| b'A' + (u16::from_le_bytes(*pair) % 26) as u8)
         .collect();
     let draft = file.with_extension(format!("cookie.{}", std::process::id()));
-    let mut options = OpenOptions::new();
-    let mut out = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&draft)?;
+    let mut options = crate::private_file::options();
+    let mut out = options.write(true).create_new(true).open(&draft)?;
     let written = out.write_all(&letters).and_then(|()| out.sync_all());
     let linked = written.and_then(|()| fs::hard_link(&draft, file));
     fs::remove_file(&draft)?;

@@ -76,6 +76,7 @@ impl Output<'_> {
 impl Backup<'_> {
     /// Writes an archive to standard output.
     pub fn stream(&self) -> Result<BackupSummary, BackupError> {
+        config::private_file::restrict_output();
         // `Stdout` would search each chunk for line breaks.
         let out = stdout().as_fd().try_clone_to_owned();
         let out = File::from(out.map_err(BackupError::Output)?);

@@ -128,7 +128,7 @@ impl DemoDirectory {
         DirBuilder::new().mode(0o700).create(&path)?;
         let directory = DemoDirectory(path);
         let secret = format!("{:016x}{:016x}", getrandom::u64()?, getrandom::u64()?);
-        fs::write(directory.0.join(SECRET_FILE), secret)?;
+        config::private_file::write(&directory.0.join(SECRET_FILE), secret)?;
         Ok(directory)
     }
 }

@@ -18,8 +18,8 @@ use verdict::ImportVerdict;
 /// Print the troika.toml that is equivalent to a rabbitmq.conf, an activemq.xml or a broker.conf
 ///
 /// Standard error says for each key whether it is taken, without effect, or refused, and ends with a
-/// verdict: the files work as they are, work with differences, or do not work. The command fails if a server would
-/// refuse the configuration. For the files of RocketMQ's masters and slaves, it prints
+/// verdict: the files work as they are, work with differences, or do not work. The exit code is 0, 4 or 1. It is also 4
+/// if this machine cannot check everything. For the files of RocketMQ's masters and slaves, it prints
 /// the troika.toml of each node of a cluster.
 #[derive(Args)]
 pub struct ImportOptions {
@@ -33,12 +33,16 @@ pub struct ImportOptions {
     /// Print only the file of this node
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// Exit with 0 only if the files work as they are, with 1 if they do not work, and otherwise with 4
+    /// Exit with 0 only if the files work as they are, which is the default
     #[arg(long)]
     strict: bool,
+    /// Exit with 0 also if the files work with differences, or were not checked whole
+    #[arg(long, conflicts_with = "strict")]
+    partial: bool,
 }
 
 pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
+    config::private_file::restrict_output();
     let files = match options.files.as_slice() {
         [folder] if folder.is_dir() && activemq::find(folder).is_none() => {
             Some(rocketmq::find(folder)).filter(|found| !found.is_empty())
@@ -50,8 +54,8 @@ pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
         files => import_cluster(files, options)?,
     };
     complain_plainly(&verdict.to_string());
-    Ok(if options.strict {
-        verdict.strict_exit_code()
+    Ok(if options.partial {
+        verdict.partial_exit_code()
     } else {
         verdict.exit_code()
     })

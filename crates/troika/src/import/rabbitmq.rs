@@ -118,14 +118,14 @@ fn check_definitions(
         return None;
     };
     let (report, topology) = load::on_trial(&file, config)
-        .map_err(|reason| verdict.add_failed_import(format!("{}: {reason}", file.display())))
+        .map_err(|reason| verdict.add_obstacle(format!("{}: {reason}", file.display())))
         .ok()?;
-    for (position, note) in report.notes.iter().enumerate() {
-        if report.unnoticed.contains(&position) {
+    for note in &report.notes {
+        if note.is_noticed {
+            verdict.add_definition(note);
+        } else {
             complain_plainly(&format!("note: {}: {}", subject_of(note), note.reason));
             verdict.add_trifle();
-        } else {
-            verdict.add_definition(note);
         }
     }
     Some(topology)

@@ -8,7 +8,7 @@ use api::definitions::{DefinitionNote, DefinitionOutcome};
 use config::foreign::reasons::{NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
 use config::foreign::{KeyOutcome, TranslatedSettings};
 
-/// With `--strict`, for files that work with differences, or that were not checked whole.
+/// The exit code for files that work with differences, or that were not checked whole.
 const DIFFERS: u8 = 4;
 /// A finding names this many of the settings or objects that it is about.
 const SUBJECTS_MAX: usize = 3;
@@ -24,8 +24,6 @@ const NEEDED: &str = "a server does not start without it";
 pub struct ImportVerdict {
     /// Why a server does not start.
     obstacles: Findings,
-    /// The obstacles are only in definitions or key stores, which the exit code ignores without `--strict`.
-    has_only_failed_import: bool,
     /// What an application, a login or a health check could notice.
     differences: Findings,
     /// What the files name, but this machine does not have.
@@ -114,18 +112,12 @@ impl ImportVerdict {
         if is_of_this_machine(&reason) {
             self.add_unchecked(format!("{reason}; {NEEDED}"));
         } else {
-            self.add_failed_import(reason);
+            self.add_obstacle(reason);
         }
     }
 
     pub fn add_difference(&mut self, reason: String) {
         self.differences.add(None, reason);
-    }
-
-    /// Adds why the definitions file would stop the start.
-    pub fn add_failed_import(&mut self, reason: String) {
-        self.has_only_failed_import |= self.starts();
-        self.add_obstacle(reason);
     }
 
     pub fn add_unchecked(&mut self, reason: String) {
@@ -158,12 +150,12 @@ impl ImportVerdict {
         self.obstacles.is_empty() && !self.is_incomplete
     }
 
-    /// Says only whether a server accepts the printed configuration.
-    pub fn exit_code(&self) -> ExitCode {
-        ExitCode::from(u8::from(!self.starts() && !self.has_only_failed_import))
+    /// Says only whether a server starts.
+    pub fn partial_exit_code(&self) -> ExitCode {
+        ExitCode::from(u8::from(!self.starts()))
     }
 
-    pub fn strict_exit_code(&self) -> ExitCode {
+    pub fn exit_code(&self) -> ExitCode {
         if !self.obstacles.is_empty() {
             ExitCode::FAILURE
         } else if self.differences.is_empty() && self.unchecked.is_empty() {
@@ -273,7 +265,7 @@ mod tests {
         let verdict = ImportVerdict::of(&translation);
         assert_eq!(verdict.to_string(), text);
         assert_eq!(
-            [verdict.exit_code(), verdict.strict_exit_code()],
+            [verdict.partial_exit_code(), verdict.exit_code()],
             codes.map(ExitCode::from)
         );
     }

@@ -68,7 +68,10 @@ fn two_masters_and_two_slaves_become_a_cluster_and_never_a_single_broker() {
 
     let ips = [1, 2, 3].map(own_address);
     let import = |files: &str| {
-        let line = format!("import {files} --nodes {},{},{}", ips[0], ips[1], ips[2]);
+        let line = format!(
+            "import {files} --partial --nodes {},{},{}",
+            ips[0], ips[1], ips[2]
+        );
         let output = troika(dir, &line).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()

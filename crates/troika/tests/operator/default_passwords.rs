@@ -120,7 +120,7 @@ fn a_configured_user_ends_with_its_entry_whatever_was_changed() {
     let (mut server, _) = start(dir);
     let imported = r#"{"users": [{"name": "imported", "password": "other"}]}"#;
     fs::write(dir.join("users.json"), imported).unwrap();
-    troika(dir, "definitions import users.json");
+    troika(dir, "definitions import users.json --partial");
     troika(dir, "rabbitmqctl set_user_tags admin administrator");
     troika(dir, "rabbitmqctl set_user_tags tagged monitoring");
     troika(dir, "rabbitmqctl change_password changed other");

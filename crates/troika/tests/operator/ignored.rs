@@ -36,8 +36,8 @@ fn each_import_names_misspelt_keys_and_missing_mirrors() {
     let posted = call(api, GUEST, "POST", "/definitions", MISSPELT);
     assert_eq!(posted.status, 200);
     let commands = [
-        "definitions import definitions.json",
-        "definitions import --dry-run definitions.json",
+        "definitions import --partial definitions.json",
+        "definitions import --dry-run --partial definitions.json",
         "rabbitmqctl -q import_definitions definitions.json",
     ];
     let commands = commands.map(|line| answer_of(dir, line).join("\n"));
@@ -53,6 +53,17 @@ fn each_import_names_misspelt_keys_and_missing_mirrors() {
             assert!(report.contains(named), "{named} is not in {report}");
         }
         assert!(!report.contains("\nexit "), "{report}");
+    }
+    for flags in ["", " --dry-run"] {
+        let refusal = crate::control::fails(
+            dir,
+            &format!("definitions import definitions.json{flags}"),
+            1,
+        );
+        assert!(
+            refusal.contains("\"args\"") && refusal.contains("--partial"),
+            "{refusal}"
+        );
     }
     let queue = call(api, GUEST, "GET", "/queues/%2F/orders", "").json();
     assert_eq!(queue["effective_policy_definition"]["message-ttl"], 60000);

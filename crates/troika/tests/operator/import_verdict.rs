@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-/// Imports the first file. `codes` are the exit codes without and with `--strict`.
+/// Imports the first file. `codes` are the exit codes with and without `--partial`.
 fn check(files: &[(&str, &str)], codes: [i32; 2], parts: &[&str]) {
     check_path(files[0].0, files, codes, parts);
 }
@@ -14,7 +14,7 @@ fn check_path(path: &str, files: &[(&str, &str)], codes: [i32; 2], parts: &[&str
     for (name, text) in files {
         fs::write(dir.path().join(name), text).unwrap();
     }
-    for (flag, code) in [None, Some("--strict")].into_iter().zip(codes) {
+    for (flag, code) in [Some("--partial"), None].into_iter().zip(codes) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
         command.current_dir(&dir).args(["import", path]);
         let output = command.args(flag).output().unwrap();
@@ -72,7 +72,7 @@ fn the_definitions_count_also_from_beside_the_configuration() {
     );
     check(
         &[conf, ("all.json", "{")],
-        [0, 1],
+        [1, 1],
         &["it does not work", "- all.json: "],
     );
     check(&[conf], [0, 4], &["not checked", "/nowhere/all.json"]);
@@ -106,7 +106,7 @@ fn what_this_machine_lacks_is_not_checked() {
         ("activemq.xml", &*broker("ssl://0.0.0.0:1", store)),
         ("broker.ks", "no key"),
     ];
-    check(&files, [0, 1], &["it does not work", "tls.certificate"]);
+    check(&files, [1, 1], &["it does not work", "tls.certificate"]);
 }
 
 #[test]

@@ -287,13 +287,18 @@ fn a_client_chooses_neither_the_folder_of_a_file_nor_what_the_terminal_does() {
     symlink(home.join("b.conf"), bodies.join("link")).unwrap();
     masters.world.check(
         r"queryMsgByOffset -t T -b broker-a -i 0 -o 0 -f UTF-8 => 0 msgbodys/.._.._b.conf Message Body: \u{1b}[2J
-        queryMsgByOffset -t T -b broker-a -i 0 -o 1 => 0 the body of link stays compressed",
+        queryMsgByOffset -t T -b broker-a -i 0 -o 1 => 1 the body of link stays compressed",
     );
     assert_eq!(
         fs::read(bodies.join(".._.._b.conf")).unwrap(),
         b"\x1b[2J\xff"
     );
     assert_eq!(fs::read(bodies.join("link")).unwrap(), b"not zlib");
+    let mode = bodies.join("link").metadata().unwrap().permissions();
+    assert_eq!(
+        std::os::unix::fs::PermissionsExt::mode(&mode) & 0o777,
+        0o600
+    );
     assert_eq!(
         fs::read(home.join("b.conf")).unwrap(),
         b"brokerName=broker-b\n"

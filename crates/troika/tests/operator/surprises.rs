@@ -89,6 +89,52 @@ fn an_import_fails_if_objects_are_refused() {
 }
 
 #[test]
+fn rabbitmqs_tools_fail_if_an_import_skips_what_rabbitmq_would_not_ignore() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = crate::http::start(dir);
+    // RabbitMQ takes this old form of a tag.
+    let user = json!({ "users": [{ "name": "ann", "password": "sesame", "administrator": true }] });
+    fs::write(dir.join("file"), user.to_string()).unwrap();
+    let refusal = fails(dir, "rabbitmqctl import_definitions file", 69);
+    assert!(
+        refusal.contains("\"administrator\"") && refusal.contains("--partial"),
+        "{refusal}"
+    );
+    done(dir, "rabbitmqctl import_definitions file --partial");
+    let import = format!(
+        "$0 rabbitmqadmin -H {} -P {} import file",
+        api.ip(),
+        api.port()
+    );
+    crate::backup::shell(dir, &format!("! {import} && {import} --partial"));
+}
+
+#[test]
+fn an_export_fails_if_its_format_lacks_a_definition() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    done(dir, "topic declare events");
+    done(dir, "queue declare copies");
+    done(dir, "definitions export");
+    done(dir, "binding add events copies");
+    let user = json!({ "users": [{ "name": "ann", "password": "sesame", "tags": "", "secret_key": "its-secret" }] });
+    fs::write(dir.join("file"), user.to_string()).unwrap();
+    done(dir, "definitions import file");
+    let refusal = fails(dir, "definitions export", 1);
+    for part in [
+        "bindings of RocketMQ's topics: 1",
+        "secret keys of users: 1",
+        "--partial",
+    ] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
+    assert!(done(dir, "definitions export --partial").contains("copies"));
+}
+
+#[test]
 fn an_empty_message_is_sent_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

@@ -67,7 +67,8 @@ def activemq():
     connector = f'<networkConnector uri="static:(tcp://{HOST}:61616)" {{}}/>'
     install_activemq("a", 0, "")
     install_activemq("b", 100, connector.format(""))
-    attribute = re.search(r'decreaseNetworkConsumerPriority="\w+"', sh([TROIKA, "import", "b/conf/activemq.xml"]))[0]
+    report = sh([TROIKA, "import", "--partial", "b/conf/activemq.xml"])
+    attribute = re.search(r'decreaseNetworkConsumerPriority="\w+"', report)[0]
     assert attribute in (ROOT / "docs/switch/activemq.md").read_text()
     install_activemq("b", 100, connector.format(attribute))
     for folder in "a", "b":

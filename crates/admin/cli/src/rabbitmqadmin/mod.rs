@@ -19,8 +19,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use api::definitions::{DefinitionNote, DefinitionOutcome, lines_of, noticed_shortfall};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use config::private_file;
 use serde_json::Value;
 use terminal::say::{complain_plainly, say};
 use ureq::Agent;
@@ -30,7 +32,7 @@ use crate::remote::basic_authorization;
 use options::AdminOptions;
 use requests::AdminRequest;
 
-const NAME: &str = "rabbitmqadmin";
+pub const NAME: &str = "rabbitmqadmin";
 const ANSWER_MAX: Duration = Duration::from_secs(120);
 
 /// Whether the binary was called by the tool's name, through a link.
@@ -59,19 +61,23 @@ fn execute(options: &AdminOptions) -> Result<(), String> {
     match words[..] {
         ["help", ..] => say!("{}\n\n{}", options::USAGE, requests::usage()),
         ["list", kind, ref columns @ ..] | ["show", kind @ "overview", ref columns @ ..] => {
+            if kind == "users" {
+                private_file::restrict_output();
+            }
             let (request, columns) = requests::list(kind, columns, options)?;
             listing::print(&call(options, &request)?, &columns, options)?;
         }
         ["export", file] => {
             let text = call(options, &requests::definitions("GET", options))?;
-            std::fs::write(file, text).map_err(|error| format!("{file}: {error}"))?;
+            private_file::write(Path::new(file), text)
+                .map_err(|error| format!("{file}: {error}"))?;
             let host = options.host();
             tell(&format!("Exported definitions for {host} to \"{file}\""));
         }
         ["import", file] => {
             let mut request = requests::definitions("POST", options);
             request.body = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
-            call(options, &request)?;
+            check_import(&call(options, &request)?, options)?;
             tell(&format!("Uploaded definitions from \"{file}\""));
         }
         ["publish", ref pairs @ ..] => {
@@ -84,6 +90,7 @@ fn execute(options: &AdminOptions) -> Result<(), String> {
             });
         }
         ["get", ref pairs @ ..] => {
+            private_file::restrict_output();
             let request = requests::change("get", pairs, options)?;
             listing::print(&call(options, &request)?, &[], options)?;
         }
@@ -99,6 +106,20 @@ fn execute(options: &AdminOptions) -> Result<(), String> {
         _ => return Err(requests::unknown(&words[..words.len().min(2)].join(" "))),
     }
     Ok(())
+}
+
+/// The answer has the notes of the import, if there are any.
+fn check_import(answer: &str, options: &AdminOptions) -> Result<(), String> {
+    let answer: Value = serde_json::from_str(answer).unwrap_or_default();
+    let notes: Option<Vec<DefinitionNote>> = serde_json::from_value(answer["notes"].clone())
+        .map_err(|error| format!("the answer to the import cannot be read: {error}"))?;
+    let notes = notes.unwrap_or_default();
+    for line in lines_of(&notes, DefinitionOutcome::Approximated) {
+        complain_plainly(&format!("Warning: {line}"));
+    }
+    noticed_shortfall(&notes)
+        .filter(|_| !options.is_partial)
+        .map_or(Ok(()), Err)
 }
 
 /// Without a payload among the arguments, the standard input is the body.

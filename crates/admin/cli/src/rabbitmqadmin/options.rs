@@ -15,7 +15,8 @@ Usage: rabbitmqadmin [OPTIONS] COMMAND
   -f, --format FORMAT      table, tsv, bash, raw_json or pretty_json [default: table]
   -c, --config FILE        [default: ~/.rabbitmqadmin.conf]
   -N, --node SECTION       of that file [default: default]
-  -q, --quiet              print only results";
+  -q, --quiet              print only results
+      --partial            accept an import that RabbitMQ would do otherwise";
 
 /// The options with a value: the short form, the long form, and the key in the file.
 const VALUED: [(&str, &str, &str); 9] = [
@@ -36,6 +37,7 @@ const DECLARE_VHOST: &str = "declare_vhost";
 pub(super) struct AdminOptions {
     values: BTreeMap<&'static str, String>,
     pub is_quiet: bool,
+    pub is_partial: bool,
     /// The command with its arguments.
     pub words: Vec<String>,
 }
@@ -48,6 +50,7 @@ impl AdminOptions {
         while let Some(word) = rest.next() {
             match word.as_str() {
                 "-q" | "--quiet" => options.is_quiet = true,
+                "--partial" => options.is_partial = true,
                 "-h" | "--help" => options.words.insert(0, "help".into()),
                 _ if word.starts_with('-') => {
                     let (key, attached) = valued_option(word)?;

@@ -11,6 +11,7 @@ use api::rabbitmq::{
 };
 use broker::topology::{
     Address, Binding, BindingTarget, Namespace, PolicyLayer, Queue, Topology, TopologyScope,
+    UserOrigin,
 };
 use declarations::predeclared::is_reserved_name;
 use declarations::rabbitmq::exchange_kind::exchange_type;
@@ -19,6 +20,13 @@ use serde_json::{Map, Value};
 use crate::kinds::is_exchange;
 use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::{arguments, limits, objects, parameters, users};
+
+/// What RocketMQ's front end keeps in reserved parameters, and how their names begin.
+const ROCKETMQ_FOLDERS: [(&str, &str); 3] = [
+    ("consume modes", "\0rocketmq.consume-mode/"),
+    ("forbidden topics", "\0rocketmq.forbidden/"),
+    ("key-value entries", "\0rocketmq.kv/"),
+];
 
 /// The definitions of the cluster, or of one virtual host.
 pub struct Export<'t> {
@@ -47,6 +55,43 @@ impl<'t> Export<'t> {
         };
         let objects = NumerousObjects { topology, only };
         Export { objects, head }
+    }
+
+    /// Describes each kind of definition that the server has, and that the format has no place for.
+    pub fn left_out(&self) -> Vec<String> {
+        let NumerousObjects { topology, only } = self.objects;
+        let is_of_topic = |it: &Binding| {
+            let source = topology.address_by_id(it.spec.source);
+            source.is_some_and(|it| it.spec.partitions.is_some())
+        };
+        let bindings = self
+            .objects
+            .scopes()
+            .flat_map(|(scope, _)| scope.bindings());
+        let mut counts = vec![(
+            "bindings of RocketMQ's topics",
+            bindings.filter(|it| is_of_topic(it)).count(),
+        )];
+        if only.is_none() {
+            // The configuration has the keys of its own users.
+            let users = topology
+                .users()
+                .filter(|it| it.signing_secret.is_some() && it.origin == UserOrigin::Runtime);
+            counts.push(("secret keys of users", users.count()));
+            let stored = |folder: &str| {
+                topology
+                    .parameters()
+                    .filter(|(name, _)| name.starts_with(folder))
+                    .count()
+            };
+            counts.extend(ROCKETMQ_FOLDERS.map(|(kind, folder)| (kind, stored(folder))));
+        }
+        counts.retain(|(_, count)| *count > 0);
+        Vec::from_iter(
+            counts
+                .iter()
+                .map(|(kind, count)| format!("{kind}: {count}")),
+        )
     }
 
     /// The fields of the document. An array is empty, and comes with its objects.

@@ -1,6 +1,6 @@
 //! Imports a document, and reports what could not be kept as it is.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
@@ -37,9 +37,10 @@ pub struct ImportReport {
     pub kept: BTreeMap<&'static str, usize>,
     /// Why objects are not as defined.
     pub notes: Vec<DefinitionNote>,
-    /// The positions in `notes` of what applications cannot tell from RabbitMQ's import.
-    pub unnoticed: HashSet<usize>,
 }
+
+/// The outcome of an object, its reason, and [whether it is noticed](DefinitionNote::is_noticed).
+type Difference = (DefinitionOutcome, String, bool);
 
 impl<'a> Definitions<'a> {
     /// With a `vhost`, only [`plan::OF_ONE_VHOST`] are imported, all into it. Without one, all objects
@@ -135,14 +136,17 @@ impl<'a> Definitions<'a> {
     ) -> Result<ImportReport, T::Error> {
         let mut report = ImportReport::default();
         if let Some(reason) = ignored::of_document(self.categories) {
-            let difference = (DefinitionOutcome::Approximated, reason);
-            report.unnoticed.insert(report.notes.len());
+            let difference = (DefinitionOutcome::Approximated, reason, false);
             report.add("definitions", &Value::Null, Some(difference));
         }
         for (table, loss) in rocketmq::UNUSED_TABLES {
             let entries = self.categories.get(table).and_then(Value::as_object);
             if entries.is_some_and(|entries| !entries.is_empty()) {
-                let difference = (DefinitionOutcome::Approximated, format!("{table}: {loss}"));
+                let difference = (
+                    DefinitionOutcome::Approximated,
+                    format!("{table}: {loss}"),
+                    true,
+                );
                 report.add("definitions", &Value::Null, Some(difference));
             }
         }
@@ -164,7 +168,7 @@ impl<'a> Definitions<'a> {
                     category.name,
                     plan::OF_ONE_VHOST.join(", ")
                 );
-                let difference = (DefinitionOutcome::Approximated, reason);
+                let difference = (DefinitionOutcome::Approximated, reason, false);
                 report.add("definitions", &Value::Null, Some(difference));
                 continue;
             }
@@ -235,6 +239,10 @@ impl<'a> Definitions<'a> {
         target: &mut T,
         report: &mut ImportReport,
     ) -> Result<(), T::Error> {
+        let refusal_of = |object: &Value, reason| {
+            let is_noticed = !ignored::is_dangling(category, object, topology);
+            (DefinitionOutcome::Refused, reason, is_noticed)
+        };
         let (mut changes, mut changed) = (Vec::new(), Vec::new());
         for PlannedObject { object, plan } in planned {
             match plan {
@@ -244,10 +252,7 @@ impl<'a> Definitions<'a> {
                     changes.extend(change);
                 }
                 Err(reason) => {
-                    if ignored::is_dangling(category, object, topology) {
-                        report.unnoticed.insert(report.notes.len());
-                    }
-                    report.add(category, object, Some((DefinitionOutcome::Refused, reason)));
+                    report.add(category, object, Some(refusal_of(object, reason)));
                 }
             }
         }
@@ -264,16 +269,9 @@ impl<'a> Definitions<'a> {
                 true => results.next().and_then(Result::err),
                 false => None,
             };
-            let is_unnoticed = match refusal {
-                Some(_) => ignored::is_dangling(category, object, topology),
-                None => !lost.is_empty() && !is_noticed,
-            };
-            if is_unnoticed {
-                report.unnoticed.insert(report.notes.len());
-            }
-            let refused = refusal.map(|refusal| (DefinitionOutcome::Refused, refusal.text(&WORDS)));
-            let lost =
-                (!lost.is_empty()).then(|| (DefinitionOutcome::Approximated, lost.join("; ")));
+            let refused = refusal.map(|refusal| refusal_of(object, refusal.text(&WORDS)));
+            let lost = (!lost.is_empty())
+                .then(|| (DefinitionOutcome::Approximated, lost.join("; "), is_noticed));
             report.add(category, object, refused.or(lost));
         }
         Ok(())
@@ -305,6 +303,7 @@ impl ImportReport {
                 vhost,
                 name,
                 reason,
+                ..
             } = note;
             let vhost = vhost.as_deref().unwrap_or_default();
             tracing::warn!(
@@ -317,13 +316,8 @@ impl ImportReport {
         }
     }
 
-    fn add(
-        &mut self,
-        category: &'static str,
-        object: &Value,
-        difference: Option<(DefinitionOutcome, String)>,
-    ) {
-        let Some((outcome, reason)) = difference else {
+    fn add(&mut self, category: &'static str, object: &Value, difference: Option<Difference>) {
+        let Some((outcome, reason, is_noticed)) = difference else {
             *self.kept.entry(category).or_default() += 1;
             return;
         };
@@ -335,6 +329,7 @@ impl ImportReport {
             vhost: text("vhost"),
             name: name.unwrap_or_default(),
             reason,
+            is_noticed,
         });
     }
 }

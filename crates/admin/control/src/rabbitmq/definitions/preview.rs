@@ -76,6 +76,7 @@ fn differences(before: &[DefinedObject], after: Vec<DefinedObject>) -> Vec<Defin
             vhost: object.vhost,
             name: object.name,
             reason: String::new(),
+            is_noticed: false,
         });
     }
     changes

@@ -3,9 +3,8 @@
 //! Caveat: lines beyond an author's share of [`WAITING_MAX`] are counted and not written.
 
 use std::collections::VecDeque;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -140,8 +139,8 @@ pub(super) fn read_end(path: &Path, recent: &RecentChanges) -> io::Result<()> {
 
 /// Opens the file each time, so that it can be moved away.
 pub(super) fn append(path: &Path, text: &[u8]) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    let mut file = options.append(true).create(true).mode(0o600).open(path)?;
+    let mut options = config::private_file::options();
+    let mut file = options.append(true).create(true).open(path)?;
     file.write_all(text)
 }
 

@@ -9,9 +9,8 @@
 //!
 //! Caveat: appended lines are not synced, so a power failure can lose those of the last seconds.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, SyncSender};
@@ -148,8 +147,8 @@ impl SavedChanges {
 }
 
 fn write_synced(path: &Path, text: &str) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut options = config::private_file::options();
+    options.write(true).create(true).truncate(true);
     let mut file = options.open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
