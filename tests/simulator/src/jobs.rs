@@ -3,9 +3,11 @@
 //! Their queue is read only at the end. The rules:
 //! - A job that is not cancelled is due exactly as often as it says; an unconfirmed one may be missing whole.
 //! - No occurrence comes before its period has passed.
+//! - A sender's lost right keeps no single message back. It pauses a repeating job, which loses no occurrence.
 //! - A cancellation finds every confirmed job that has not ended, and its answer is final.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, Destination, Exclusivity, IfDeleted, PublishCommand,
@@ -14,7 +16,7 @@ use broker::command_batch::{
 use broker::event::{CommandAnswer, Event};
 use broker::id::{ConsumerId, Millis, NamespaceId, SessionId, Token};
 use broker::record::{Envelope, Language, Record};
-use broker::schedule::{DelayedAction, DelayedSelection, Repeats, Schedule};
+use broker::schedule::{DelayedAction, DelayedSelection, JobGuard, JobUser, Repeats, Schedule};
 use gateway::frontends::Frontends;
 
 use super::cluster::ALL_DATA;
@@ -29,9 +31,14 @@ const SESSION: SessionId = SessionId(1);
 const QUEUE: &str = "jobs";
 /// The longer ones begin in a coarse bucket.
 const PERIODS_MS: [u64; 5] = [0, 40, 700, 4200, 9000];
+/// One sender never has the right, and the other has it at times.
+const DELETED: &str = "deleted";
+const REVOKED: &str = "revoked";
 
 #[derive(Debug)]
 struct SimJob {
+    /// It repeats, and its sender is deleted.
+    is_paused: bool,
     repeats: Repeats,
     period_ms: u64,
     first_due: Millis,
@@ -71,6 +78,8 @@ impl JobScenario {
 
     fn step(&mut self) -> SimResult {
         self.node.disturb();
+        let is_permitted = !self.node.once_in(4);
+        self.guard(if is_permitted { REVOKED } else { "" });
         match self.node.rng.below(10) {
             0..3 => self.schedule(),
             3..5 if !self.jobs.is_empty() => {
@@ -122,6 +131,12 @@ impl JobScenario {
         Err(SimFailure::Violation("it never starts again".into()))
     }
 
+    /// Each lead needs it again.
+    fn guard(&mut self, permitted: &'static str) {
+        let guard = JobGuard(Arc::new(move |_, user, _, _| user.name == permitted));
+        self.node.batch().push(SESSION, Command::GuardJobs(guard));
+    }
+
     fn schedule(&mut self) {
         let (number, now) = (self.jobs.len(), self.node.now);
         let period_ms = PERIODS_MS[self.node.rng.below(5) as usize];
@@ -130,7 +145,9 @@ impl JobScenario {
             false => Repeats::times(self.node.rng.below(5) as u32),
         };
         let name = number.to_string();
+        let sender = [None, None, Some(REVOKED), Some(DELETED)][self.node.rng.below(4) as usize];
         let schedule = Schedule {
+            sender: sender.map(|name| JobUser { name, login: "" }),
             job: &name,
             repeats,
             period_ms,
@@ -155,6 +172,7 @@ impl JobScenario {
         batch.publish(SESSION, publish, &[name.as_bytes()]);
         self.pending.insert(token, (number, false));
         self.jobs.push(SimJob {
+            is_paused: sender == Some(DELETED) && repeats != Repeats::Never,
             repeats,
             period_ms,
             first_due,
@@ -168,7 +186,7 @@ impl JobScenario {
     fn cancel(&mut self, number: usize) {
         let (job, token) = (&mut self.jobs[number], self.node.token());
         let is_untouched = !std::mem::replace(&mut job.may_be_cancelled, true) && !job.is_cancelled;
-        let must_find = job.is_confirmed && is_untouched && job.repeats == Repeats::Endless;
+        let must_find = job.is_confirmed && is_untouched && job.never_ends();
         self.pending.insert(token, (number, must_find));
         let command = Command::ScanDelayed {
             token,
@@ -225,13 +243,15 @@ impl JobScenario {
         self.node.disable_faults();
         self.node.is_time_stopped = true;
         self.restart_after(SimFailure::LeadEnded)?;
+        self.guard(REVOKED);
         for number in 0..self.jobs.len() {
             let job = &self.jobs[number];
-            if job.repeats == Repeats::Endless || job.is_cancelled {
+            if job.never_ends() || job.is_cancelled {
                 self.cancel(number);
             }
         }
-        for _ in 0..8 {
+        // A paused job is tried again after a minute.
+        for _ in 0..6 + 8 {
             self.pass(10_000)?;
         }
         let left = self.node.engine().node().delayed_messages();
@@ -266,6 +286,10 @@ impl JobScenario {
 }
 
 impl SimJob {
+    fn never_ends(&self) -> bool {
+        self.is_paused || self.repeats == Repeats::Endless
+    }
+
     fn is_right(&self) -> bool {
         let count = self.occurrences.len();
         let all = match self.repeats {
@@ -280,6 +304,7 @@ impl SimJob {
         };
         let mut pairs = self.occurrences.windows(2);
         is_complete
+            && (count == 0 || !self.is_paused)
             && self.occurrences.iter().all(|at| *at >= self.first_due)
             && pairs.all(|pair| pair[1] >= pair[0].plus(self.period_ms))
     }

@@ -145,6 +145,9 @@ fn remedy(code: FindingCode) -> Option<&'static str> {
         FindingCode::UnroutableDropped => {
             "correct the publisher's routing key, or add the queue or binding that is missing"
         }
+        FindingCode::JobsPaused => {
+            "give the sender its permission again, or remove the job with `troika scheduled cancel`"
+        }
         FindingCode::RedeliveryLoop => {
             "let the consumer reject it without requeueing, or stop the consumer and remove the message with \
              `troika queue move` or `troika queue purge`, and --id"
@@ -228,6 +231,7 @@ fn advice(finding: &Finding) -> Option<String> {
         }
         FindingCode::DamageReported => "troika damage show".to_owned(),
         FindingCode::TableNearlyFull => "troika table list".to_owned(),
+        FindingCode::JobsPaused => "troika scheduled list".to_owned(),
         FindingCode::DataOnNoVolume | FindingCode::DataUnused | FindingCode::LogDamaged => {
             return None;
         }

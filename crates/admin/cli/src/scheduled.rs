@@ -84,7 +84,9 @@ fn list(
         return Ok(());
     }
     if !found.rows.is_empty() {
-        let mut rows = vec![row(&["due", "vhost", "to", "protocol", "repeats", "id"])];
+        let mut rows = vec![row(&[
+            "due", "vhost", "to", "protocol", "repeats", "id", "state",
+        ])];
         rows.extend(found.rows.iter().map(cells));
         table(&rows);
     }
@@ -111,6 +113,7 @@ fn cells(message: &MessageRow) -> Vec<String> {
         "amq.topic" => format!("topic://{}", message.routing_key),
         exchange => exchange.to_owned(),
     };
+    let is_paused = message.schedule.as_ref().is_some_and(|it| it.paused);
     vec![
         at(message.delayed_until_ms),
         shown_or_dash(message.vhost.iter().flatten().next()),
@@ -118,6 +121,7 @@ fn cells(message: &MessageRow) -> Vec<String> {
         shown_or_dash(message.protocol.as_ref()),
         shown_or_dash(message.schedule.as_ref().and_then(repetition).as_ref()),
         shown_or_dash(message.id.as_ref()),
+        if is_paused { "paused" } else { "waiting" }.to_owned(),
     ]
 }
 

@@ -7,6 +7,7 @@ mod alarms;
 mod bridges;
 mod contents;
 pub(crate) mod group_progress;
+mod jobs;
 pub(crate) mod limits;
 mod logins;
 mod name_servers;
@@ -196,6 +197,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.extend(unread::removed(handle, &topology)?);
     found.extend(limits::full_vhosts(handle, &topology)?);
     found.extend(limits::blocking_backlogs(&topology));
+    found.extend(jobs::paused(handle)?);
     found.extend(logins::failing(&state.logins));
     found.extend(
         crate::tables::reports(state)?

@@ -37,7 +37,7 @@ pub enum DropReason {
     DeadLetterCycle,
     /// A delayed message has no route when it is due.
     DelayedUnroutable,
-    /// The sender of a job may no longer write to its destination, or was deleted.
+    /// Only releases up to 0.6.0 drop the job of a sender without the right. The metrics keep its name.
     JobForbidden,
     /// The message is an event or a copy for the firehose, and an alarm is raised.
     Alarm,

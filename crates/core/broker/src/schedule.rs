@@ -4,7 +4,8 @@
 //! from its bucket, stores a copy in its destinations, and stores the job again with its next due time.
 //! So only the leader computes times, and a crash neither loses nor repeats an occurrence.
 //!
-//! A job has the rights of its sender, as they are whenever it is due: the broker asks the [`JobGuard`].
+//! A job that is due once was permitted when it was sent. A repeating one is *paused* while the [`JobGuard`] does not
+//! let its sender write to the destination: it keeps its occurrences, and is stored again for a later try.
 //!
 //! The broker knows neither calendars nor message formats: it asks [`Records`](crate::event::Records).
 //!
@@ -19,8 +20,9 @@ use std::sync::Arc;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{MessageRef, Millis, NamespaceId};
+use crate::message_group::MessageGroupKey;
 use crate::record::Envelope;
-use crate::topology::{Action, TopologyScope};
+use crate::topology::{Action, Topology, TopologyScope};
 
 /// The only name of a sender that needs no stored user.
 pub const ANONYMOUS_SENDER: &str = "anonymous";
@@ -73,6 +75,17 @@ pub type JobDecision =
 /// The rules of the front end that makes jobs.
 #[derive(Clone)]
 pub struct JobGuard(pub Arc<JobDecision>);
+
+impl JobGuard {
+    /// Whether the envelope is that of a repeating job whose sender may not write to its destination.
+    pub fn pauses(&self, topology: &Topology, job: &Envelope<'_>) -> bool {
+        let sender = Schedule::of(job).and_then(|it| it.guarded_sender());
+        // The jobs of a deleted namespace end.
+        topology.namespace_by_id(job.namespace).is_some()
+            && sender
+                .is_some_and(|it| !self.0(topology.scope(job.namespace), it, Action::Write, job))
+    }
+}
 
 impl PartialEq for JobGuard {
     fn eq(&self, other: &JobGuard) -> bool {
@@ -129,6 +142,22 @@ impl<'a> Schedule<'a> {
     /// Whether the job is due again after its next occurrence.
     pub fn continues(&self) -> bool {
         self.repeats != Repeats::Never || self.cron.is_some()
+    }
+
+    /// Whether the job is due more than once in its whole life.
+    pub fn is_repeating(&self) -> bool {
+        self.continues() || self.fired > 0
+    }
+
+    /// The user whose rights the next occurrence needs.
+    pub(crate) fn guarded_sender(&self) -> Option<JobUser<&'a str>> {
+        self.sender.filter(|_| self.is_repeating())
+    }
+
+    /// Tells jobs apart. Senders choose the names of jobs, and none may hide the job of another.
+    pub(crate) fn identity(&self) -> u64 {
+        let sender = self.sender.map_or("", |sender| sender.name);
+        MessageGroupKey::of(format!("{sender}\0{}", self.job).as_bytes()).0
     }
 
     /// The bytes for [`Envelope::schedule`].

@@ -4,13 +4,13 @@ use std::io::{Read, Write};
 
 use serde_json::{Value, json};
 
-use crate::control::{done, fails, json as shown};
+use crate::control::{done, fails, json as shown, troika};
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, start, start_at};
 use crate::jms_producer::send_scheduled;
 use crate::losses::{send_delayed, send_with_property};
 use crate::server::OperatorServer;
-use crate::waiting::dial;
+use crate::waiting::{dial, until};
 
 fn column(rows: &Value, name: &str) -> Vec<Value> {
     let rows = rows.as_array().unwrap().iter();
@@ -105,4 +105,39 @@ fn a_job_of_a_stomp_client_is_listed_with_that_protocol() {
     client.write_all(frames.as_bytes()).unwrap();
     client.read_to_end(&mut Vec::new()).unwrap();
     assert_eq!(column(&shown(dir, "scheduled list"), "protocol"), ["STOMP"]);
+}
+
+#[test]
+fn the_messages_of_a_deleted_user_arrive_and_its_repeating_jobs_pause() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut server = OperatorServer::start(dir, "log", &["--stomp-port", "0"]);
+    server.line();
+    done(dir, "rabbitmqctl add_user app secret");
+    done(dir, "rabbitmqctl set_permissions app .* .* .*");
+    let mut client = dial(listener(dir, "stomp"));
+    let frames = "CONNECT\nlogin:app\npasscode:secret\n\n\0\
+                  SEND\ndestination:/queue/once\nAMQ_SCHEDULED_DELAY:5000\n\nx\0\
+                  SEND\ndestination:/queue/often\nAMQ_SCHEDULED_PERIOD:100\nAMQ_SCHEDULED_REPEAT:-1\n\nx\0\
+                  DISCONNECT\nreceipt:1\n\n\0";
+    client.write_all(frames.as_bytes()).unwrap();
+    client.read_to_end(&mut Vec::new()).unwrap();
+    done(dir, "user delete app");
+
+    until("the message arrives", || {
+        shown(dir, "queue show once")["ready"] == 1
+    });
+    let is_named = || {
+        let status = troika(dir, "status --json");
+        String::from_utf8(status.stdout)
+            .unwrap()
+            .contains("jobs_paused")
+    };
+    until("the status names the job", is_named);
+    assert!(done(dir, "scheduled list").contains(" paused\n"));
+    let rows = shown(dir, "scheduled list");
+    assert_eq!(rows[0]["schedule"]["paused"], true);
+    let cancel = format!("scheduled cancel {}", rows[0]["id"].as_str().unwrap());
+    assert_eq!(done(dir, &cancel), "cancelled messages: 1\n");
+    assert!(!is_named());
 }

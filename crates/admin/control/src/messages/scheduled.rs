@@ -12,10 +12,10 @@ use broker::command_batch::Command;
 use broker::event::{CommandAnswer, DelayedMessage, Event};
 use broker::id::{MessageRef, Token};
 use broker::record::Record;
-use broker::schedule::{DelayedAction, DelayedSelection, Repeats, Schedule};
+use broker::schedule::{DelayedAction, DelayedSelection, JobGuard, Repeats, Schedule};
 use broker::topology::Topology;
 use server::mailbox::session::ControlSession;
-use server::mailbox::{ControlHandle, TakeTopology};
+use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::delayed::DelayedBrowser;
 use super::described_message::address_and_key;
@@ -27,6 +27,17 @@ use crate::page::EmitRow;
 /// A list looks at the records of this many messages at most: those that are due first.
 pub(super) const EARLIEST_MAX: usize = 100_000;
 
+/// The rules by which the leader pauses jobs.
+pub(super) struct TakeJobGuard;
+
+impl LoopQuery for TakeJobGuard {
+    type Answer = Option<JobGuard>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Option<JobGuard> {
+        view.event_loop.engine.node().job_guard()
+    }
+}
+
 /// Emits the messages that match, in the order in which they are due. `examined` is the number of all
 /// scheduled messages.
 pub(crate) fn list(
@@ -37,6 +48,7 @@ pub(crate) fn list(
     let end = Instant::now() + SEARCH_MAX;
     let topology = handle.ask(TakeTopology)?;
     let selection = selection(&topology, &request.selection)?;
+    let guard = handle.ask(TakeJobGuard)?;
     let mut browser = DelayedBrowser::open(handle)?;
     let (mut scheduled, mut candidates) = (0, 0);
     browser.keep_earliest(EARLIEST_MAX, &mut |message| {
@@ -61,7 +73,13 @@ pub(crate) fn list(
             complete = false;
             break;
         }
-        let row = delayed_row(&topology, message, &record, request.body_bytes_max);
+        let row = delayed_row(
+            &topology,
+            guard.as_ref(),
+            message,
+            &record,
+            request.body_bytes_max,
+        );
         if shown.insert(row.id.clone()) {
             emit(to_json(&row));
         }
@@ -136,9 +154,10 @@ fn message_of(id: &str) -> Option<MessageRef> {
     MessageRef::from_u64(u64::from_str_radix(id.strip_prefix('~')?, 16).ok()?)
 }
 
-/// A job that continues has the id of the job, because each occurrence is another stored message.
+/// A repeating job has the id of the job, because each occurrence is another stored message.
 pub(super) fn delayed_row(
     topology: &Topology,
+    guard: Option<&JobGuard>,
     message: DelayedMessage,
     record: &Record<'_>,
     body_bytes_max: usize,
@@ -146,7 +165,7 @@ pub(super) fn delayed_row(
     let vhost = topology.namespace_by_id(record.envelope.namespace);
     let schedule = Schedule::of(&record.envelope);
     MessageRow {
-        id: Some(match schedule.filter(Schedule::continues) {
+        id: Some(match schedule.filter(Schedule::is_repeating) {
             Some(schedule) => schedule.job.to_owned(),
             None => format!("~{:x}", message.message.as_u64()),
         }),
@@ -159,6 +178,7 @@ pub(super) fn delayed_row(
             period_ms: schedule.period_ms,
             cron: schedule.cron.map(|rule| rule.expression.to_owned()),
             time_zone: schedule.cron.map(|rule| rule.time_zone.to_owned()),
+            paused: guard.is_some_and(|it| it.pauses(topology, &record.envelope)),
         }),
         ..row(None, record, body_bytes_max)
     }

@@ -27,7 +27,7 @@ use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::browse::{BrowsedMessage, MessageBrowser, MessageStore};
 use super::delayed::DelayedBrowser;
-use super::scheduled::delayed_row;
+use super::scheduled::{TakeJobGuard, delayed_row};
 use super::selection::{MessageFilter, MessagePlace};
 use super::topic_range;
 use crate::author::{AuthorRights, SearchRights};
@@ -185,7 +185,14 @@ pub(crate) fn find(
         {
             continue;
         }
-        let row = delayed_row(&topology, message, &record, request.body_bytes_max);
+        let guard = handle.ask(TakeJobGuard)?;
+        let row = delayed_row(
+            &topology,
+            guard.as_ref(),
+            message,
+            &record,
+            request.body_bytes_max,
+        );
         emit(to_json(&row));
         count += 1;
     }

@@ -222,6 +222,7 @@ pub enum FindingCode {
     LoginBackendDown,
     LoginBackendSlow,
     TableNearlyFull,
+    JobsPaused,
     ShortCookie,
     Held,
     DataOnNoVolume,

@@ -173,6 +173,10 @@ pub struct ScheduleRow {
     pub cron: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
+    /// The job repeats, and its sender is deleted or may not write to the destination. It sends nothing until that
+    /// changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
 }
 
 /// How often a message was dead-lettered in one queue for one reason.

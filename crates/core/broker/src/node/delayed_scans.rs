@@ -21,7 +21,6 @@ use crate::event::{CommandAnswer, DelayedPlace, Effects, Records};
 use crate::id::{AddressId, Index, MessageRef, Millis, Position, SessionId, ShardId, Token};
 use crate::index_entry::IndexEntry;
 use crate::limits_met::{Limit, LimitedParty};
-use crate::message_group::MessageGroupKey;
 use crate::record::{Envelope, Record};
 use crate::refusal::Refusal;
 use crate::schedule::{DelayedAction, DelayedSelection, JobUser, Schedule};
@@ -161,12 +160,6 @@ impl DelayedScan {
             records,
         )
     }
-}
-
-/// Senders choose the names of jobs, and none may hide the job of another.
-fn identity(schedule: &Schedule<'_>) -> u64 {
-    let sender = schedule.sender.map_or("", |sender| sender.name);
-    MessageGroupKey::of(format!("{sender}\0{}", schedule.job).as_bytes()).0
 }
 
 impl Node {
@@ -474,6 +467,9 @@ impl Node {
         match &scan.request.action {
             DelayedAction::Cancel => {
                 scan.messages += 1;
+                if let Some(schedule) = Schedule::of(&record.envelope) {
+                    self.timer_progress.paused.remove(&schedule);
+                }
                 self.count_drops(DropReason::Purged, 1);
                 true
             }
@@ -482,7 +478,7 @@ impl Node {
                 if receiver.is_none() || receiver != scan.request.receiver {
                     scan.is_finished = true;
                 } else if let Some(schedule) = Schedule::of(&record.envelope)
-                    && scan.listed.insert(identity(&schedule))
+                    && scan.listed.insert(schedule.identity())
                 {
                     scan.messages += 1;
                     let numbered = (listing, scan.messages);

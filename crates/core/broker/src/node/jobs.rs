@@ -2,6 +2,8 @@
 //!
 //! One log entry does both, so only the leader computes times.
 
+use std::collections::BTreeSet;
+
 use super::Node;
 use crate::command_batch::Destination;
 use crate::drops::DropReason;
@@ -9,14 +11,38 @@ use crate::event::{CommandAnswer, Records};
 use crate::id::{Durability, Index, Millis, ShardId};
 use crate::record::{Envelope, Record};
 use crate::schedule::{
-    JobCopy, JobListing, JobOccurrence, JobUser, Repeats, RewrittenMessage, Schedule,
+    JobCopy, JobGuard, JobListing, JobOccurrence, JobUser, Repeats, RewrittenMessage, Schedule,
 };
 use crate::topology::{Action, QueueSpec, TopologyChange};
 
 /// A repeating job of a [full namespace](super::full_namespaces) is due again after this time.
 const FULL_RETRY_MS: u64 = 10_000;
+/// A paused job is tried again after this time. Each try stores it again, so a large one waits 1 ms for each byte.
+const PAUSED_RETRY_MS: u64 = 60_000;
+
+/// The [identities](Schedule::identity) of the jobs that were paused at their last try in this lead.
+#[derive(Debug, Default)]
+pub(super) struct PausedJobs(BTreeSet<u64>);
+
+impl PausedJobs {
+    pub fn remove(&mut self, job: &Schedule<'_>) {
+        if !self.0.is_empty() {
+            self.0.remove(&job.identity());
+        }
+    }
+}
 
 impl Node {
+    /// The number of jobs that are overdue because they are paused.
+    pub fn paused_jobs(&self) -> u64 {
+        self.timer_progress.paused.0.len() as u64
+    }
+
+    /// `None` until the front end of this lead has set it.
+    pub fn job_guard(&self) -> Option<JobGuard> {
+        self.job_guard.clone()
+    }
+
     /// While an alarm blocks publishers, jobs make no more messages than they remove. Each lead begins
     /// without an alarm.
     pub fn set_alarm(&mut self, is_raised: bool) {
@@ -34,7 +60,7 @@ impl Node {
     /// Whether a job that is due must wait.
     pub(super) fn must_postpone(&self, schedule: &Schedule<'_>) -> bool {
         schedule.continues() && self.is_short_of_room()
-            || schedule.sender.is_some() && self.job_guard.is_none()
+            || schedule.guarded_sender().is_some() && self.job_guard.is_none()
     }
 
     /// Whether the user may do this with the destination of a job.
@@ -48,7 +74,7 @@ impl Node {
         (self.job_guard.as_ref()).is_some_and(|guard| guard.0(names, user, action, job))
     }
 
-    /// A job ends early if its address or its queue is gone for good, or if its sender has lost the right.
+    /// A job ends early if its address or its queue is gone for good.
     /// `stored` is the log entry of the record.
     pub(super) fn fire_job(
         &mut self,
@@ -58,6 +84,7 @@ impl Node {
         records: &dyn Records,
     ) {
         let envelope = &record.envelope;
+        self.timer_progress.paused.remove(&schedule);
         let target = self.named_target(envelope.namespace, envelope.address, envelope.key);
         let has_lost_target = match target {
             Some(target) => schedule.is_temporary && !target.is_temporary,
@@ -66,10 +93,14 @@ impl Node {
         if has_lost_target || self.is_name_taken(envelope, stored) {
             return self.count_drops(DropReason::DelayedUnroutable, 1);
         }
-        if let Some(sender) = schedule.sender
-            && !self.permits_job(sender, Action::Write, envelope)
+        if self
+            .job_guard
+            .as_ref()
+            .is_some_and(|it| it.pauses(&self.planned, envelope))
         {
-            return self.count_drops(DropReason::JobForbidden, 1);
+            self.timer_progress.paused.0.insert(schedule.identity());
+            let due = now.plus(PAUSED_RETRY_MS.max(record.native.len() as u64));
+            return self.arm(record, schedule, (now, due), records);
         }
         if target.is_none() {
             let change = TopologyChange::DeclareQueue(QueueSpec {

@@ -231,7 +231,7 @@ pub struct Node {
     removal_watcher: Option<(SessionId, NamespaceId)>,
     /// The session that is told of the messages that the jobs of a namespace send.
     job_watcher: Option<(SessionId, Token, NamespaceId)>,
-    /// Jobs with a sender wait until the front end has set it.
+    /// Repeating jobs with a sender wait until the front end has set it.
     job_guard: Option<JobGuard>,
     temporary_targets: TemporaryTargets,
     created_objects: CreatedObjects,

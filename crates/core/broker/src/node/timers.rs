@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::figures::FiringRate;
+use super::jobs::PausedJobs;
 use super::routing::RepublishTargets;
 use crate::command_batch::Destination;
 use crate::dispatch::missing_records;
@@ -55,6 +56,7 @@ pub(super) struct TimerProgress {
     ready: BTreeMap<DueMessage, TimerPosition>,
     /// Due jobs for which [`Node::must_postpone`] holds.
     postponed: BTreeMap<DueMessage, TimerPosition>,
+    pub paused: PausedJobs,
     /// Whether room was short and a guard was set at the last step. A change ends the postponement.
     conditions: (bool, bool),
     /// Cancelled messages whose `Fired` fact is not applied yet.

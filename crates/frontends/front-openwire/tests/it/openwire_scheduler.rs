@@ -223,7 +223,7 @@ fn manage(world: &mut GatewayHarness, client: &mut OpenwireTestClient, action: &
 }
 
 #[test]
-fn a_job_ends_when_its_sender_loses_the_right_or_is_deleted() {
+fn a_repeating_job_pauses_while_its_sender_lacks_the_right_or_is_deleted() {
     let (mut world, mut reader) = start(SchedulerSettings::default());
     for user in ["guest", "admin"] {
         let mut client = log_in(&mut world, user, ["", "^q$", ""]);
@@ -241,6 +241,9 @@ fn a_job_ends_when_its_sender_loses_the_right_or_is_deleted() {
         name: "admin".into(),
     });
     assert_eq!(count_after_a_second(&mut world), 3);
+    // The job of guest continues, and has lost none of its ten occurrences.
+    let last = (0..200).map(|_| count_after_a_second(&mut world)).last();
+    assert_eq!(last, Some(10 + 2));
 }
 
 #[test]

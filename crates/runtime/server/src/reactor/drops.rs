@@ -21,9 +21,6 @@ fn warning(reason: DropReason) -> Option<&'static str> {
         DropReason::DeadLetterRefused => Some("dead letters were dropped: their target is full"),
         DropReason::DeadLetterCycle => Some("dead letters were dropped: their queues form a cycle"),
         DropReason::DelayedUnroutable => Some("delayed messages were dropped: they reach no queue"),
-        DropReason::JobForbidden => Some(
-            "scheduled messages were dropped: their sender may no longer write to their destination",
-        ),
         DropReason::Alarm => Some("events or traces were dropped: an alarm is raised"),
         DropReason::TransactionUndecided => Some(
             "half messages were moved to TRANS_CHECK_MAX_TIME_TOPIC: no producer has decided about them",
@@ -39,6 +36,7 @@ fn warning(reason: DropReason) -> Option<&'static str> {
         | DropReason::Refused
         | DropReason::Duplicate
         | DropReason::Purged
+        | DropReason::JobForbidden
         | DropReason::Deleted
         | DropReason::Retention => None,
     }
