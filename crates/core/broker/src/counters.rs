@@ -363,7 +363,7 @@ impl DeliveryMethods {
     /// Counts a delivery to a consumer. What a browser gets stays in the queue, and is no delivery.
     pub fn consume(&mut self, mode: AckMode) {
         match mode {
-            AckMode::Auto => self.settled += 1,
+            AckMode::Auto | AckMode::OnSend => self.settled += 1,
             AckMode::Manual | AckMode::Browse | AckMode::Inspect => {}
         }
     }
@@ -372,7 +372,7 @@ impl DeliveryMethods {
     pub fn fetch(&mut self, mode: AckMode) {
         match mode {
             AckMode::Manual => self.fetched += 1,
-            AckMode::Auto => self.fetched_settled += 1,
+            AckMode::Auto | AckMode::OnSend => self.fetched_settled += 1,
             AckMode::Browse | AckMode::Inspect => {}
         }
     }

@@ -11,7 +11,7 @@
 //! The node treats a session of a [worker](crate::id::SessionId::worker) differently in three ways:
 //! - Its temporary queues are logged. Messages for its exclusive queues are usually [handed off](crate::hand_off).
 //! - Its deliveries stay unsettled even with [`AckMode::Auto`](crate::command_batch::AckMode::Auto), because they may
-//!   never reach the worker. The worker accepts them.
+//!   never reach the worker. Its front end accepts them when it sends them.
 //! - It is told when a consumer is the single active one, and where a consumer of a stream begins.
 //!
 //! Caveat: the first consumer of an auto-delete queue is answered before the log knows of it. If the lead and that

@@ -121,16 +121,15 @@ impl AmqpChannels {
         ids.any(|id| self.consumers.get(&id).is_some_and(AmqpConsumer::is_manual))
     }
 
-    /// Closes a channel and removes its consumers.
-    pub fn close(&mut self, number: u16) -> Option<AmqpChannel> {
+    /// Closes a channel, and returns it with its consumers.
+    pub fn close(&mut self, number: u16) -> Option<(AmqpChannel, Vec<(ConsumerId, AmqpConsumer)>)> {
         let channel = self.channels.remove(&number)?;
         self.closed_counters.add(&channel.counters);
         let transaction = channel.transaction.as_ref();
         self.transaction_bytes -= transaction.map_or(0, |open| open.bytes());
-        for consumer in channel.tags.values() {
-            self.consumers.remove(consumer);
-        }
-        Some(channel)
+        let ids = channel.tags.values();
+        let consumers = Vec::from_iter(ids.filter_map(|id| self.consumers.remove_entry(id)));
+        Some((channel, consumers))
     }
 
     /// Closes all channels and returns them.

@@ -2,22 +2,25 @@
 //! the queue gets them first.
 //!
 //! On a [worker](gateway::served), further deliveries may be on their way. So a channel there first takes the credit
-//! from its consumers, and collects what still arrives until a barrier is answered.
+//! from its consumers, and collects what still arrives until a barrier is answered. That returns to its queue,
+//! except for a [hand-off](broker::hand_off) with an automatic ack: the broker no longer has it, so it is still sent.
 
 use amqp::Method;
 use broker::command_batch::{Credit, DeliveryOutcome, Positions};
 use broker::event::Delivery;
-use broker::id::{Position, QueueId};
+use broker::id::{ConsumerId, Position, QueueId};
 use gateway::guard::SessionCommand;
 
 use crate::channel::AmqpChannel;
 use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::consumer::AmqpConsumer;
 use crate::pending::{AmqpContinuation, PendingMethod};
 
 /// A closed channel that still has its consumers at the broker.
 pub(crate) struct EndingChannel {
     at: MethodRef,
     channel: AmqpChannel,
+    consumers: Vec<(ConsumerId, AmqpConsumer)>,
     /// The code and text of the server's channel.close. `None` if the client has closed it.
     error: Option<(u16, String)>,
     unseen: Vec<(QueueId, Position)>,
@@ -32,7 +35,6 @@ impl AmqpConnection {
         scope: &mut AmqpScope<'_, '_>,
     ) {
         let number = at.channel;
-        let may_get_more = !scope.shared.is_first && self.channels.has_manual_consumer(number);
         if self.channels.contains(number) {
             self.announce_channel_closed(number, scope);
         }
@@ -40,13 +42,15 @@ impl AmqpConnection {
         if let Some(counted) = self.counted.as_mut().filter(|_| channel.is_some()) {
             counted.remove_channels(1);
         }
+        let (channel, consumers) = channel.unwrap_or_default();
         let ending = EndingChannel {
             at,
-            channel: channel.unwrap_or_default(),
+            channel,
+            consumers,
             error,
             unseen: Vec::new(),
         };
-        if !may_get_more {
+        if scope.shared.is_first || ending.consumers.is_empty() {
             return self.detach_channel(ending, scope);
         }
         for consumer in ending.channel.consumers() {
@@ -72,6 +76,18 @@ impl AmqpConnection {
             method: at,
             continuation,
         });
+    }
+
+    /// The consumer of an ending channel and its next delivery tag, if the delivery cannot return to its queue.
+    pub fn last_receiver(&mut self, delivery: &Delivery) -> Option<(&AmqpConsumer, u64)> {
+        if !delivery.position.is_handed_off() {
+            return None;
+        }
+        self.ending_channels.iter_mut().find_map(|ending| {
+            let mut all = ending.consumers.iter();
+            let (_, consumer) = all.find(|(id, it)| *id == delivery.consumer && !it.is_manual())?;
+            Some((consumer, ending.channel.unsettled.next_tag()))
+        })
     }
 
     /// Returns whether the delivery is for an ending channel, which will release it.

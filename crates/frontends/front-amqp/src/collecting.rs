@@ -2,6 +2,7 @@
 
 use amqp::ChannelNumber;
 use broker::command_batch::{Credit, DeliveryOutcome, Positions};
+use broker::event::Delivery;
 use broker::id::{ConsumerId, Position, QueueId};
 use gateway::guard::SessionCommand;
 
@@ -14,14 +15,47 @@ const ACCEPTED_EXPECTED: usize = 64;
 #[derive(Default)]
 pub(crate) struct CollectedWork {
     has_work: bool,
-    /// Acknowledged deliveries, by queue.
-    accepted: Vec<(QueueId, Vec<Position>)>,
+    /// The deliveries that the client has acknowledged.
+    accepted: AcceptedDeliveries,
+    /// The deliveries with automatic acks that a worker has sent.
+    sent: AcceptedDeliveries,
     /// Consumers with settled deliveries, for which credit is granted.
     settled: Vec<ConsumerId>,
     /// Channels with confirms to write.
     confirming: Vec<u16>,
     /// Channels whose shared window may have room.
     windows: Vec<u16>,
+}
+
+/// By queue.
+#[derive(Default)]
+struct AcceptedDeliveries(Vec<(QueueId, Vec<Position>)>);
+
+impl AcceptedDeliveries {
+    #[inline]
+    fn add(&mut self, queue: QueueId, position: Position) {
+        // Searches backwards: nearly always it is the queue of the last settlement.
+        match self.0.iter_mut().rev().find(|(known, _)| *known == queue) {
+            Some((_, positions)) => positions.push(position),
+            // One list per queue and batch; the command takes it over without a copy.
+            None => {
+                let mut positions = Vec::with_capacity(ACCEPTED_EXPECTED);
+                positions.push(position);
+                self.0.push((queue, positions));
+            }
+        }
+    }
+
+    #[inline]
+    fn take(&mut self) -> impl Iterator<Item = (QueueId, Positions)> {
+        self.0
+            .drain(..)
+            .map(|(queue, positions)| match positions[..] {
+                // Another thread would have to free the list.
+                [only] => (queue, Positions::One(only)),
+                _ => (queue, Positions::Many(positions)),
+            })
+    }
 }
 
 impl CollectedWork {
@@ -31,26 +65,20 @@ impl CollectedWork {
 
     /// Whether there are acknowledgements that [`AmqpConnection::flush_accepted`] would send.
     pub fn has_accepted(&self) -> bool {
-        !self.accepted.is_empty()
+        !self.accepted.0.is_empty() || !self.sent.0.is_empty()
     }
 
     /// Adds the settlement of an acknowledged delivery.
     pub fn accept(&mut self, queue: QueueId, position: Position) {
         self.has_work = true;
-        // Searches backwards: nearly always it is the queue of the last settlement.
-        match self
-            .accepted
-            .iter_mut()
-            .rev()
-            .find(|(known, _)| *known == queue)
-        {
-            Some((_, positions)) => positions.push(position),
-            // One list per queue and batch; the command takes it over without a copy.
-            None => {
-                let mut positions = Vec::with_capacity(ACCEPTED_EXPECTED);
-                positions.push(position);
-                self.accepted.push((queue, positions));
-            }
+        self.accepted.add(queue, position);
+    }
+
+    /// Adds the settlement of a delivery with an automatic ack. The broker has settled a hand-off itself.
+    pub fn accept_sent(&mut self, delivery: &Delivery) {
+        if !delivery.position.is_handed_off() {
+            self.has_work = true;
+            self.sent.add(delivery.queue, delivery.position);
         }
     }
 
@@ -78,13 +106,16 @@ impl CollectedWork {
 impl AmqpConnection {
     /// Sends the collected settlements. Called before each command whose effect depends on them.
     pub fn flush_accepted(&mut self, scope: &mut AmqpScope<'_, '_>) {
-        for (queue, positions) in self.collected.accepted.drain(..) {
-            scope.count_acknowledged(queue, positions.len() as u64);
-            // Another thread would have to free the list.
-            let positions = match positions[..] {
-                [only] => Positions::One(only),
-                _ => Positions::Many(positions),
-            };
+        if !self.collected.has_accepted() {
+            return;
+        }
+        for (queue, positions) in self.collected.accepted.take() {
+            scope.count_acknowledged(queue, positions.as_slice().len() as u64);
+            scope
+                .cx
+                .settle(self.session, queue, positions, DeliveryOutcome::Accept);
+        }
+        for (queue, positions) in self.collected.sent.take() {
             scope
                 .cx
                 .settle(self.session, queue, positions, DeliveryOutcome::Accept);

@@ -56,7 +56,9 @@ impl AmqpConsumer {
         claim: ShareClaim,
     ) -> AmqpConsumer {
         let ack_mode = match mode {
-            AckMode::Auto | AckMode::Browse | AckMode::Inspect => AmqpAckMode::Automatic,
+            AckMode::Auto | AckMode::OnSend | AckMode::Browse | AckMode::Inspect => {
+                AmqpAckMode::Automatic
+            }
             AckMode::Manual => AmqpAckMode::Manual {
                 prefetch,
                 unsettled: 0,

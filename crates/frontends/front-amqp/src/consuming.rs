@@ -148,12 +148,13 @@ impl AmqpConnection {
                 };
                 let (queue, queue_type) = (queue.id, queue.queue_type);
                 let what = AmqpContinuation::Get { mode, queue_type };
-                let ack_timeout_ms = scope.ack_timeout_ms(queue, None);
+                let ack_timeout_ms = scope.ack_timeout_ms(queue, None).filter(|_| !no_ack);
+                let ack_mode = scope.mode_at_broker(mode);
                 self.request_after_publishes(at, what, scope, move |token| Command::Get {
                     token,
                     queue,
                     holder,
-                    ack_mode: mode,
+                    ack_mode,
                     ack_timeout_ms,
                 })
             }
@@ -280,7 +281,7 @@ impl AmqpConnection {
         consumer.ack_timeout_ms = new.ack_timeout_ms;
         let credit = consumer.reset_credit(has_window);
         let options = ConsumerOptions {
-            ack_mode: new.mode,
+            ack_mode: scope.mode_at_broker(new.mode),
             exclusivity: match new.exclusive {
                 true => Exclusivity::Exclusive,
                 false => (new.single_active).map_or(Exclusivity::Shared, Exclusivity::SingleActive),
@@ -289,7 +290,7 @@ impl AmqpConnection {
             filter: new.options.filter.clone(),
             credit,
             start: new.options.start,
-            ack_timeout_ms: new.ack_timeout_ms,
+            ack_timeout_ms: new.ack_timeout_ms.filter(|_| consumer.is_manual()),
         };
         let what = AmqpContinuation::Consume {
             consumer: id,

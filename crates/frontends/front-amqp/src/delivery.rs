@@ -22,6 +22,14 @@ impl AmqpScope<'_, '_> {
     pub fn sent_time(&self) -> Option<Millis> {
         (self.shared.settings.interceptors.sent_time).then(|| self.cx.system_now())
     }
+
+    /// A delivery may reach a worker after its consumer has ended, so the broker must not settle it.
+    pub fn mode_at_broker(&self, mode: AckMode) -> AckMode {
+        match mode {
+            AckMode::Auto if !self.shared.is_first => AckMode::OnSend,
+            mode => mode,
+        }
+    }
 }
 
 impl AmqpConnection {
@@ -81,9 +89,14 @@ impl AmqpConnection {
         scope: &mut AmqpScope<'_, '_>,
         write: impl FnOnce(&AmqpConsumer, u64, &Record<'_>, &mut Vec<u8>),
     ) {
+        let session = self.session;
         let Some((consumer, channel)) = self.channels.consumer_and_channel(delivery.consumer)
         else {
             // The channel was closed while the delivery was in flight.
+            if let Some((consumer, tag)) = self.last_receiver(delivery) {
+                let record = stored(delivery, scope).expect(VALIDATED);
+                return write(consumer, tag, &record, scope.cx.connections.out(session));
+            }
             return self.release_unseen(delivery, scope);
         };
         let is_held = consumer.count_delivery();
@@ -119,8 +132,10 @@ impl AmqpConnection {
         // A record is large, so it stays in the result.
         let record = stored(delivery, scope);
         let record = record.as_ref().expect(VALIDATED);
-        let out = scope.cx.connections.out(self.session);
-        write(consumer, tag, record, out);
+        write(consumer, tag, record, scope.cx.connections.out(session));
+        if !is_held && !scope.shared.is_first {
+            self.collected.accept_sent(delivery);
+        }
         if scope.shell.is_traced(scope.cx) {
             self.trace_delivery(number, delivery, record, scope);
         }
@@ -149,6 +164,9 @@ impl AmqpConnection {
                 for counters in counters {
                     counters.deliveries.count_settled(delivery);
                     counters.methods.fetched_settled += 1;
+                }
+                if !scope.shared.is_first {
+                    self.collected.accept_sent(delivery);
                 }
                 channel.unsettled.next_tag()
             }

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use broker::command_batch::{AckMode, Command, Destination, PortableCommand, Positions};
+use broker::command_batch::{Command, Destination, PortableCommand, Positions};
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Index, MessageRef, QueueId, SessionId, ShardId, Token};
 use broker::refusal::Refusal;
@@ -106,7 +106,7 @@ fn token_of(command: &Command) -> Option<Token> {
 }
 
 /// Whether a repetition could have another effect or answer. A get has none: a delivery that has not arrived returns to
-/// its queue, even with [`AckMode::Auto`].
+/// its queue, even with an automatic ack.
 fn is_in_doubt(command: &OwnedCommand) -> bool {
     match command {
         PortableCommand::Other(Command::Change { change, .. }) => {
@@ -147,14 +147,10 @@ fn all_queues(
 }
 
 impl Request {
-    /// The mode and the time-out of a get.
-    pub fn get(&self) -> Option<(AckMode, Option<u64>)> {
+    /// The time-out of a get.
+    pub fn ack_timeout_ms(&self) -> Option<u64> {
         match self.command {
-            PortableCommand::Other(Command::Get {
-                ack_mode,
-                ack_timeout_ms,
-                ..
-            }) => Some((ack_mode, ack_timeout_ms)),
+            PortableCommand::Other(Command::Get { ack_timeout_ms, .. }) => ack_timeout_ms,
             _ => None,
         }
     }

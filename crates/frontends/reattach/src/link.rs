@@ -14,10 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::bytes::Undecodable;
-use broker::command_batch::{
-    AckMode, Command, CommandBatch, DeliveryOutcome, PortableCommand, Positions,
-};
-use broker::event::{CommandAnswer, Delivery, Event, Records};
+use broker::command_batch::{AckMode, Command, CommandBatch, ConsumerOptions, PortableCommand};
+use broker::event::{CommandAnswer, Event, Records};
 use broker::hand_off::HandOffEvent;
 use broker::id::{Index, MessageRef, ReactorId, SessionId, Token};
 use broker::node::{MACHINE_VERSION_FIFTH, MACHINE_VERSION_SIXTH};
@@ -308,6 +306,17 @@ impl WorkerLink {
                 }
                 PortableCommand::Other(Command::Settle { outcome, .. }) => outcome.requeues(),
                 PortableCommand::Other(Command::Detach { .. }) => true,
+                // On a trunk, `Auto` has that meaning in every release.
+                PortableCommand::Other(
+                    Command::Get { ack_mode, .. }
+                    | Command::Attach {
+                        options: ConsumerOptions { ack_mode, .. },
+                        ..
+                    },
+                ) if *ack_mode == AckMode::OnSend => {
+                    *ack_mode = AckMode::Auto;
+                    false
+                }
                 _ => false,
             };
             if gives_up && self.is_stopping {
@@ -477,12 +486,7 @@ impl WorkerLink {
             Event::Stored { session, token, .. } | Event::Unroutable { session, token, .. } => {
                 self.journal.answered(*session, *token);
             }
-            Event::Deliver(delivery) => {
-                let is_automatic = self.sessions.delivered(delivery);
-                if is_automatic {
-                    self.accept(delivery);
-                }
-            }
+            Event::Deliver(delivery) => self.sessions.delivered(delivery),
             Event::Got {
                 session,
                 token,
@@ -490,12 +494,8 @@ impl WorkerLink {
                 ..
             } => {
                 let get = self.journal.answered(*session, *token);
-                if let Some(((mode, timeout_ms), delivery)) =
-                    get.and_then(|it| it.get()).zip(*delivery)
-                    && self.sessions.hold(&delivery, timeout_ms)
-                    && mode == AckMode::Auto
-                {
-                    self.accept(&delivery);
+                if let Some((get, delivery)) = get.zip(*delivery) {
+                    self.sessions.hold(&delivery, get.ack_timeout_ms());
                 }
             }
             Event::Done { session, token, .. } if Some(*session) == self.own_session() => {
@@ -581,15 +581,6 @@ impl WorkerLink {
             _ => {}
         }
         true
-    }
-
-    fn accept(&mut self, delivery: &Delivery) {
-        let accept = Command::Settle {
-            queue: delivery.queue,
-            positions: Positions::One(delivery.position),
-            outcome: DeliveryOutcome::Accept,
-        };
-        (self.journal).add(delivery.session, PortableCommand::Other(accept));
     }
 
     /// It sends the barriers.

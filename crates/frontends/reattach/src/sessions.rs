@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::command_batch::{AckMode, Command, ConsumerOptions, Credit, StreamStart};
+use broker::command_batch::{Command, ConsumerOptions, Credit, StreamStart};
 use broker::event::Delivery;
 use broker::id::{ConsumerId, Durability, Position, QueueId, SessionId};
 use broker::map::IdMap;
@@ -152,26 +152,25 @@ impl SessionTable {
         (self.consumer(session, id)).is_some_and(|it| it.is_leaving)
     }
 
-    /// Returns whether the worker must accept the delivery itself.
-    pub fn delivered(&mut self, delivery: &Delivery) -> bool {
+    pub fn delivered(&mut self, delivery: &Delivery) {
         let Some(state) = self.consumer(delivery.session, delivery.consumer) else {
-            return false;
+            return;
         };
         if let Credit::Set(left) = &mut state.options.credit {
             *left = left.saturating_sub(1);
         }
-        let (mode, ack_timeout_ms) = (state.options.ack_mode, state.options.ack_timeout_ms);
+        let ack_timeout_ms = state.options.ack_timeout_ms;
         if state.reads_stream {
             state.options.start = StreamStart::Offset(delivery.position.next());
-            return false;
+            return;
         }
-        self.hold(delivery, ack_timeout_ms) && mode == AckMode::Auto
+        self.hold(delivery, ack_timeout_ms);
     }
 
-    /// Returns `false` for a hand-off, which the [store](crate::hand_offs) holds.
-    pub fn hold(&mut self, delivery: &Delivery, ack_timeout_ms: Option<u64>) -> bool {
+    /// Skips a hand-off, which the [store](crate::hand_offs) holds.
+    pub fn hold(&mut self, delivery: &Delivery, ack_timeout_ms: Option<u64>) {
         if delivery.position.is_handed_off() {
-            return false;
+            return;
         }
         let holder = Holder {
             consumer: delivery.consumer,
@@ -180,7 +179,6 @@ impl SessionTable {
         };
         let held = &mut self.0.entry(delivery.session).or_default().held;
         held.insert((delivery.queue, delivery.position), holder);
-        true
     }
 
     pub fn forget(&mut self, session: SessionId, queue: QueueId, positions: &[Position]) {

@@ -46,6 +46,9 @@ pub enum AckMode {
     Manual,
     /// The broker settles it on delivery.
     Auto,
+    /// For automatic acks on another thread: the front end accepts it when it sends it. Until then, it can return to
+    /// the queue. It counts like `Auto`.
+    OnSend,
     /// Never: the message stays in the queue, and is read even if it is delivered to another
     /// consumer. Ends with `BrowseEnded`.
     Browse,
@@ -58,7 +61,7 @@ impl AckMode {
     pub fn browses(self) -> bool {
         match self {
             AckMode::Browse | AckMode::Inspect => true,
-            AckMode::Manual | AckMode::Auto => false,
+            AckMode::Manual | AckMode::Auto | AckMode::OnSend => false,
         }
     }
 }

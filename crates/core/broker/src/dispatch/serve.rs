@@ -255,6 +255,7 @@ impl DeliveryStep<'_> {
         } = to;
         let mode = match mode {
             AckMode::Auto if session.worker().is_some() => AckMode::Manual,
+            AckMode::OnSend => AckMode::Manual,
             mode => mode,
         };
         self.count_bytes(self.delivery_bytes_min.max(bytes));
@@ -277,7 +278,7 @@ impl DeliveryStep<'_> {
         }
         match mode {
             AckMode::Browse | AckMode::Inspect => {}
-            AckMode::Manual => {
+            AckMode::Manual | AckMode::OnSend => {
                 let delivery = (position, session, consumer);
                 let lease = ack_timeout_ms.map_or(0, |timeout_ms| {
                     let deadlines = queue.ack_deadlines.get_or_insert_default();

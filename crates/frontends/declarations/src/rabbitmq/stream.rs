@@ -131,9 +131,11 @@ pub fn check_consumer(queue: &str, mode: AckMode, prefetch: u16) -> Result<(), A
     }
     match mode {
         AckMode::Manual => Ok(()),
-        AckMode::Auto | AckMode::Browse | AckMode::Inspect => Err(AmqpError::not_implemented(
-            format!("automatic acknowledgement not supported by stream {thing}"),
-        )),
+        AckMode::Auto | AckMode::OnSend | AckMode::Browse | AckMode::Inspect => {
+            Err(AmqpError::not_implemented(format!(
+                "automatic acknowledgement not supported by stream {thing}"
+            )))
+        }
     }
 }
 

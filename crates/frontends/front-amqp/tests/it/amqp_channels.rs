@@ -11,7 +11,7 @@ const CONFIRM: Method<'static> = Method::ConfirmSelect { nowait: false };
 
 /// A conversation in octets, so that frames of several channels arrive together.
 #[derive(Default)]
-pub struct Frames(Vec<u8>);
+pub struct Frames(pub Vec<u8>);
 
 impl Frames {
     pub fn method(mut self, channel: u16, method: &Method<'_>) -> Frames {

@@ -51,6 +51,55 @@ fn a_closed_channel_returns_all_its_messages_before_the_next_consumer_gets_any()
 }
 
 #[test]
+fn what_an_automatic_consumer_has_not_got_stays_in_the_queue() {
+    let close_connection = Method::ConnectionClose {
+        reply_code: 200,
+        reply_text: "",
+        class_id: 0,
+        method_id: 0,
+    };
+    let cancel = Method::BasicCancel {
+        consumer_tag: "c",
+        nowait: false,
+    };
+    let ends = [(1, CLOSE), (1, ack(9)), (0, close_connection), (1, cancel)];
+    for (channel, end) in ends {
+        let mut world = harness();
+        world.use_workers();
+        let [mut reader, mut writer] = [0; 2].map(|_| AmqpTestClient::open(&mut world));
+        let mut consume = client::consume("q", "c");
+        if let Method::BasicConsume { no_ack, .. } = &mut consume {
+            *no_ack = true;
+        }
+        reader.call(
+            &mut world,
+            1,
+            &[client::declare_with("q", TableRef::EMPTY), consume],
+        );
+        Frames::default()
+            .publish(1, "q", "0")
+            .send(&mut writer, &mut world);
+        assert_eq!(bodies(&reader.receive(&mut world)), "0");
+        // The core delivers these before it gets the commands of the reader's end.
+        let publishes = Frames::default().publish(1, "q", "1").publish(1, "q", "2");
+        world.send_ahead(reader.session, &publishes.0);
+        world.send_ahead(reader.session, &Frames::default().method(channel, &end).0);
+        world.run();
+        let sent = bodies(&reader.receive(&mut world));
+        assert_eq!(
+            sent,
+            if matches!(end, Method::BasicCancel { .. }) {
+                "12"
+            } else {
+                ""
+            }
+        );
+        let left = bodies(&writer.call(&mut world, 1, &[client::consume("q", "d")]));
+        assert_eq!(sent + &left, "12", "{end:?}");
+    }
+}
+
+#[test]
 fn a_shared_window_that_comes_and_goes_leaves_the_prefetch() {
     let (mut world, mut first, _next) = consumers();
     world.send_ahead(first.session, &encoded(&[ack(1)]));
