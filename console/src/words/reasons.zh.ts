@@ -757,6 +757,8 @@ export const reasons: Record<string, string> = {
   'which messages? name an id or a destination, or all': '请指定消息：ID、目的地或全部',
   'which messages? the body needs a selection, a limit, or "all": true':
     '请指定消息：请求体需要筛选条件、数量上限或 "all": true',
+  'repeating jobs are paused, because their sender is deleted or may not write: {}':
+    '{1} 个重复任务已暂停，因为其发送者已被删除或没有写权限',
   'no scheduled message "{}"; it may have been due': '定时消息“{1}”不存在；它可能已到期',
   'mqtt:// takes a topic filter such as sensors/+/temperature or sensors/#':
     'mqtt:// 需要主题过滤器，例如 sensors/+/temperature 或 sensors/#',
@@ -963,6 +965,7 @@ export const reasons: Record<string, string> = {
   'bytes of a Jolokia request': 'Jolokia 请求的字节数',
   'bytes of a RocketMQ message': 'RocketMQ 消息的字节数',
   'bytes of a STOMP frame': 'STOMP 帧的字节数',
+  'bytes of a body for a RocketMQ topic': '发往 RocketMQ 主题的消息体字节数',
   'bytes of a delivery to a link': '向一条链路投递的字节数',
   'bytes of a destination': '目的地名称的字节数',
   'bytes of a key-value entry': '键值条目的字节数',
@@ -973,6 +976,7 @@ export const reasons: Record<string, string> = {
   'bytes of a name or key': '名称或键的字节数',
   'bytes of a packet to an MQTT client': '发往 MQTT 客户端的报文字节数',
   'bytes of a request at the control socket': '控制套接字请求的字节数',
+  'bytes of a stored body for a RocketMQ consumer': '发给 RocketMQ 消费者的已存储消息体字节数',
   'bytes of a stream frame': '流协议帧的字节数',
   'bytes of a stream frame before Open': 'Open 之前的流协议帧字节数',
   'bytes of a sub-entry batch': '子条目批次的字节数',

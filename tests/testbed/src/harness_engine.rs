@@ -242,6 +242,14 @@ impl Records for HarnessLog {
         Record::decode(record).is_ok_and(|record| formats::convert::may_inflate(&record))
     }
 
+    fn may_exceed_partition(&self, record: &Record<'_>) -> bool {
+        formats::rocketmq::body::may_exceed_topic(record)
+    }
+
+    fn body_bytes_in_partition(&self, record: &Record<'_>) -> usize {
+        formats::rocketmq::body::converted_bytes(record)
+    }
+
     fn sampled_trace(&self, record: &Record<'_>) -> Option<[u8; 16]> {
         formats::identity::sampled_trace(record)
     }

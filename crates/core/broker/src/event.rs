@@ -541,6 +541,16 @@ pub trait Records {
         false
     }
 
+    /// Whether the body may be [too large for a partition](crate::partition_body). It does not read the body.
+    fn may_exceed_partition(&self, _record: &Record<'_>) -> bool {
+        false
+    }
+
+    /// The size of such a body once it is converted for the readers of a partition.
+    fn body_bytes_in_partition(&self, record: &Record<'_>) -> usize {
+        record.envelope.body.len()
+    }
+
     /// The size of a compressed body once it is inflated for this receiver; 0 if it is not. Beyond
     /// [`INFLATED_IN_TURN_BYTES_MAX`], it may be an upper bound. A delivery counts this in addition to its record.
     fn inflated_bytes(&self, _message: MessageRef, _record: &[u8], _receiver: SessionId) -> u64 {

@@ -56,6 +56,7 @@ pub mod memory;
 pub mod message_group;
 pub mod node;
 pub mod padded_bytes;
+pub mod partition_body;
 pub mod per_shard;
 pub mod position_set;
 pub mod properties;

@@ -210,6 +210,9 @@ impl AmqpConnection {
         message: &RoutedMessage<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        if let Err(refusal) = scope.shared.routing.check_body(message.body.len()) {
+            return Err(AmqpError::precondition(refusal.to_string()).at(Limit::PARTITION_BODY));
+        }
         if self.channels.get(number)?.transaction.is_some() {
             return self.hold_message(number, message, scope);
         }

@@ -316,6 +316,9 @@ impl MqttConnection {
             token: (publish.qos > Qos::AtMostOnce).then(|| token.into()),
         };
         let outcome = shared.router.publish(self.session, exchange, message, cx);
+        if publish.qos == Qos::AtMostOnce {
+            shared.router.routing.check_body(publish.payload.len())?;
+        }
         for counters in [&mut shared.traffic, &mut self.counters] {
             counters.publish(publish.topic.len() + publish.payload.len());
             counters.dropped += u64::from(!outcome.has_route && !publish.retain);

@@ -1,6 +1,8 @@
 //! What a front end keeps to find the destinations of messages.
 
 use broker::command_batch::Destination;
+use broker::partition_body;
+use broker::refusal::Refusal;
 use broker::topology::{RouteCache, Topology};
 use formats::partition::PartitionChooser;
 
@@ -14,6 +16,18 @@ pub struct Routing {
 }
 
 impl Routing {
+    /// For publishers that would not learn of the broker's refusal.
+    ///
+    /// # Errors
+    /// The current message has a body of this size, and that is too large for a partition among its destinations.
+    #[inline]
+    pub fn check_body(&self, bytes: usize) -> Result<(), Refusal> {
+        if bytes > partition_body::BYTES_MAX && partition_body::has_partition(&self.destinations) {
+            return Err(partition_body::refusal());
+        }
+        Ok(())
+    }
+
     /// Whether earlier settlements decide if the current message is a duplicate.
     #[inline]
     pub fn depends_on_settlements(&self, topology: &Topology) -> bool {

@@ -8,6 +8,7 @@ mod exhaustions;
 mod floods;
 mod fuzz_corpus;
 mod hold;
+mod large_bodies;
 mod openwire_interop;
 mod outside_outages;
 mod outside_users;

@@ -33,6 +33,9 @@ pub enum Command {
     /// Created by [`CommandBatch::publish`](super::CommandBatch::publish).
     Publish {
         token: Option<Token>,
+        /// The token is not answered if the message is stored: see
+        /// [`CommandBatch::omit_confirm`](super::CommandBatch::omit_confirm).
+        omits_confirm: bool,
         /// The copy of the message in each shard; there is at least one.
         copies: PerShard<Option<BatchSlot>>,
         producer: Option<(Box<str>, u64)>,

@@ -154,14 +154,18 @@ impl CommandBatch {
         self.commands.len()
     }
 
-    /// The tokens of the publishes behind the first `skipped` commands.
+    /// The tokens with which the publishes behind the first `skipped` commands are confirmed.
     pub fn publishes_after(
         &self,
         skipped: usize,
     ) -> impl Iterator<Item = Option<Token>> + Clone + '_ {
         let commands = self.commands.iter().skip(skipped);
         commands.filter_map(|(_, command)| match command {
-            Command::Publish { token, .. } => Some(*token),
+            Command::Publish {
+                token,
+                omits_confirm,
+                ..
+            } => Some(token.filter(|_| !omits_confirm)),
             _ => None,
         })
     }
@@ -231,6 +235,15 @@ impl CommandBatch {
         }
         let summary = IndexSummary::of(publish.envelope, publish.tag_hash);
         self.publish_with(session, publish, summary, None, native);
+    }
+
+    /// The message that was just published is answered only if it is not stored. Like one without a token, it is
+    /// stored on a full disk.
+    #[inline]
+    pub fn omit_confirm(&mut self) {
+        if let Some((_, Command::Publish { omits_confirm, .. })) = self.commands.last_mut() {
+            *omits_confirm = true;
+        }
     }
 
     /// Whether the recorder of timelines is on, for this batch and those that follow it.
@@ -313,6 +326,7 @@ impl CommandBatch {
             session,
             Command::Publish {
                 token: publish.token,
+                omits_confirm: false,
                 copies,
                 producer,
                 if_deleted: publish.if_deleted,

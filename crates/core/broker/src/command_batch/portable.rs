@@ -66,6 +66,7 @@ impl CommandBatch {
         let mut portable = |command| match command {
             Command::Publish {
                 token,
+                omits_confirm: false,
                 copies,
                 producer: None,
                 if_deleted: IfDeleted::Notify,
@@ -153,6 +154,7 @@ impl CommandBatch {
         }
         let publish = Command::Publish {
             token,
+            omits_confirm: false,
             copies,
             producer: None,
             if_deleted: IfDeleted::Notify,

@@ -15,6 +15,7 @@ use crate::drops::DropReason;
 use crate::event::Records;
 use crate::id::{Durability, MessageRef, Millis, NamespaceId, QueueId};
 use crate::limits_met::{Limit, LimitedParty};
+use crate::partition_body;
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
     DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
@@ -152,6 +153,13 @@ impl Node {
         } else {
             self.route(&envelope, native, records)
         };
+        let letter = Record { envelope, native };
+        if partition_body::is_refused(&letter, &targets.destinations, records) {
+            let party = LimitedParty::in_namespace(namespace).about(&source);
+            self.visible.limits_met().note(Limit::PARTITION_BODY, party);
+            return Err(Obstacle::Topology);
+        }
+        let envelope = letter.envelope;
         let routed = targets.destinations.len();
         self.break_cycles(&envelope, reason, &mut targets.destinations);
         let in_cycles = routed - targets.destinations.len();

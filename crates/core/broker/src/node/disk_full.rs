@@ -4,7 +4,7 @@
 //! them. So do messages that the broker itself moves, because the original is settled with them. A
 //! transaction that publishes is refused as a whole: what it settles stays unsettled.
 //!
-//! A publish without a token is still stored: the client could not learn that it was refused, and
+//! A publish without a confirm is still stored: its client does not wait for an answer, and
 //! an accepted message is never dropped. There are few of these, because front ends stop reading
 //! from such publishers as soon as the disk is full.
 //!
@@ -73,8 +73,15 @@ impl Node {
             } => copies[ShardId::LOG].is_some() && !self.is_duplicate(producer.as_ref()),
             _ => false,
         };
-        let is_answered = |command: &Command| matches!(command, Command::Publish { token, .. } if token.is_some());
-        is_stored(command) && is_answered(command)
+        let is_answered = matches!(
+            command,
+            Command::Publish {
+                token: Some(_),
+                omits_confirm: false,
+                ..
+            }
+        );
+        is_stored(command) && is_answered
             || matches!(command, Command::Begin)
                 && rest
                     .iter()

@@ -9,6 +9,7 @@ use crate::command_batch::{
 };
 use crate::event::{CommandAnswer, Effects, Records};
 use crate::id::{Millis, PartitionId, Position, QueueId, SessionId, ShardId, Token};
+use crate::partition_body;
 use crate::refusal::Refusal;
 use crate::shard_state::{Fact, TransactionDecision};
 
@@ -127,6 +128,8 @@ impl Node {
         }
         if matches!(command, Command::BeginTooLarge) {
             Some(MessageCopies::refusal())
+        } else if self.has_large_body(command, rest, context) {
+            Some(partition_body::refusal())
         } else if self.disk_full && self.needs_disk(command, rest) {
             Some(Refusal::DiskFull)
         } else if matches!(command, Command::Begin) {

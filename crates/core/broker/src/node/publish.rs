@@ -4,19 +4,24 @@ use super::Node;
 use super::batch_context::BatchContext;
 use super::deduplication::MessageKeys;
 use super::full_queues::Admission;
-use crate::command_batch::{BatchSlot, Destination, Destinations, IfDeleted, record_ranges};
+use crate::command_batch::{
+    BatchSlot, Command, Destination, Destinations, IfDeleted, record_ranges,
+};
 use crate::drops::DropReason;
 use crate::id::{Durability, NamespaceId, QueueId, SessionId, ShardId, Token};
+use crate::partition_body;
 use crate::per_shard::PerShard;
 use crate::record::Record;
 use crate::record_parts::replace_queues;
 use crate::shard_state::Fact;
-use crate::topology::{QueueSpec, TopologyAnswer, TopologyChange};
+use crate::topology::{AddressVisit, QueueSpec, TopologyAnswer, TopologyChange};
+use crate::work::cost;
 
 /// A publish that is not refused as a whole.
 pub(super) struct DecidedPublish {
     pub session: SessionId,
     pub token: Option<Token>,
+    pub omits_confirm: bool,
     pub copies: PerShard<Option<BatchSlot>>,
     pub producer: Option<(Box<str>, u64)>,
     pub if_deleted: IfDeleted,
@@ -29,6 +34,7 @@ impl Node {
         let DecidedPublish {
             session,
             mut token,
+            omits_confirm,
             copies,
             producer,
             if_deleted,
@@ -122,10 +128,87 @@ impl Node {
                 }
             }
         }
-        if let Some(token) = token {
+        if let Some(token) = token.filter(|_| !omits_confirm) {
             let draft = &mut context.writes[shard].draft;
             draft.notify_stored(session, token, copy.slot);
         }
+    }
+
+    /// Whether a publish, or the transaction that begins with this command, has a body that is
+    /// [too large](partition_body) for its partitions. `rest` has the commands that follow.
+    #[inline(always)]
+    pub(super) fn has_large_body(
+        &mut self,
+        command: &Command,
+        rest: &[(SessionId, Command)],
+        context: &mut BatchContext<'_>,
+    ) -> bool {
+        match command {
+            // A transaction was checked as a whole.
+            Command::Publish { token, copies, .. } if context.transaction.is_none() => {
+                let is_large = self.is_large_body(copies[ShardId::LOG], token.is_some(), context);
+                if is_large && token.is_none() {
+                    self.count_drops(DropReason::Refused, 1);
+                }
+                is_large
+            }
+            Command::Begin => {
+                let steps = rest.iter().map(|(_, step)| step);
+                let mut steps = steps.take_while(|step| !matches!(step, Command::Commit { .. }));
+                steps.any(|step| match step {
+                    Command::Publish { copies, .. } => {
+                        self.is_large_body(copies[ShardId::LOG], true, context)
+                    }
+                    _ => false,
+                })
+            }
+            _ => false,
+        }
+    }
+
+    /// A delayed message counts only if its publisher learns of the refusal.
+    #[inline(always)]
+    fn is_large_body(
+        &self,
+        copy: Option<BatchSlot>,
+        is_answered: bool,
+        context: &mut BatchContext<'_>,
+    ) -> bool {
+        let Some(copy) = copy else { return false };
+        let head = context.writes[ShardId::LOG].head(copy);
+        if head.summary.body_size as usize <= partition_body::UNCHECKED_BYTES_MAX {
+            return false;
+        }
+        let to = head.destinations.as_slice();
+        let is_delayed = is_answered && matches!(to, [Destination::Timer(_)]);
+        (is_delayed || partition_body::has_partition(to))
+            && self.measure_body(copy, is_delayed, context)
+    }
+
+    #[inline(never)]
+    fn measure_body(
+        &self,
+        copy: BatchSlot,
+        is_delayed: bool,
+        context: &mut BatchContext<'_>,
+    ) -> bool {
+        let (writes, records) = (&mut context.writes[ShardId::LOG], context.records);
+        let may_exceed = Record::decode(writes.record(copy)).is_ok_and(|record| {
+            let has_partition = |visit: &AddressVisit| visit.address.spec.partitions.is_some();
+            records.may_exceed_partition(&record)
+                && (!is_delayed
+                    || self.would_visit(record.envelope.address, &record, records, has_partition))
+        });
+        if !may_exceed {
+            return false;
+        }
+        writes.batch(copy.batch).fill_bodies();
+        let Ok(record) = Record::decode(writes.record(copy)) else {
+            return false;
+        };
+        let bytes = records.body_bytes_in_partition(&record);
+        self.visible.work().charge(cost::bytes(bytes));
+        bytes > partition_body::BYTES_MAX
     }
 
     /// Creates the queue named by a message's key, and stores the message in it.

@@ -23,6 +23,7 @@ use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Event, Records, RemovedMessage};
 use crate::id::{Durability, MessageRef, Millis, QueueId, SessionId, ShardId, Token};
 use crate::late_bodies::BodyGap;
+use crate::partition_body;
 use crate::per_shard::PerShard;
 use crate::record::{CopyKeys, DeathReason, Envelope, Record};
 use crate::refusal::{Refusal, ResourceKind};
@@ -514,6 +515,9 @@ impl Node {
             };
             self.keep_forwarded(removal, refusal, effects);
             return;
+        }
+        if partition_body::is_refused(&record, &targets.destinations, records) {
+            return self.keep_forwarded(removal, partition_body::refusal(), effects);
         }
         if let Some(queue) = forward.queue.filter(|_| forward.due.is_none()) {
             let body_size = envelope.body.end - envelope.body.start;

@@ -7,7 +7,7 @@ use crate::event::Records;
 use crate::id::{AddressId, PartitionId, QueueId};
 use crate::properties::Released;
 use crate::record::{Envelope, Record};
-use crate::topology::{Address, Hold};
+use crate::topology::{Address, AddressVisit, Hold};
 
 /// Where a message goes that the broker publishes.
 pub(super) struct RepublishTargets {
@@ -125,21 +125,32 @@ impl Node {
         native: &[u8],
         records: &dyn Records,
     ) -> bool {
-        let names = self.planned.scope(envelope.namespace);
-        let Some(address) = names.address(&hold.address) else {
-            return false;
-        };
         let record = Record {
             envelope: envelope.clone(),
             native,
         };
+        self.would_visit(&hold.address, &record, records, |visit| {
+            visit.queues().next().is_some() || visit.address.spec.partitions.is_some()
+        })
+    }
+
+    /// Whether a message that entered at this address now would pass a wanted one.
+    pub(super) fn would_visit(
+        &self,
+        address: &str,
+        record: &Record<'_>,
+        records: &dyn Records,
+        is_wanted: impl Fn(&AddressVisit) -> bool,
+    ) -> bool {
+        let envelope = &record.envelope;
+        let Some(address) = self.planned.scope(envelope.namespace).address(address) else {
+            return false;
+        };
         let mut visits = Vec::new();
-        records.with_properties(&record, &mut |properties| {
+        records.with_properties(record, &mut |properties| {
             visits = self.planned.explain(address, &envelope.keys(), properties);
         });
-        visits
-            .iter()
-            .any(|visit| visit.queues().next().is_some() || visit.address.spec.partitions.is_some())
+        visits.iter().any(is_wanted)
     }
 
     /// The queue as the target of a message, even if it has received the message before.

@@ -281,8 +281,16 @@ impl ValueBudget {
         map: Map<'a>,
         depth: usize,
     ) -> Option<Vec<(Cow<'a, str>, PortableValue<'a>)>> {
-        map.iter()
-            .map(|(key, value)| Some((key.as_str()?.into(), self.value(value, depth)?)))
-            .collect()
+        let entries = map.iter().map(|(key, value)| {
+            let key = key.as_str().filter(|it| is_jms_key(it))?;
+            Some((key.into(), self.value(value, depth)?))
+        });
+        entries.collect()
     }
+}
+
+/// Whether an OpenWire map can have this key. Java's UTF-8 takes at most twice the bytes.
+fn is_jms_key(key: &str) -> bool {
+    let max = openwire::TIGHT_STRING_BYTES_MAX;
+    key.len() <= max / 2 || openwire::JavaString::from(key).as_bytes().len() <= max
 }

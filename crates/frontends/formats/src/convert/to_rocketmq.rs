@@ -17,8 +17,7 @@
 //! The properties of a message are one text of at most 32,767 bytes. What does not fit is dropped,
 //! the sender's last property first, then the converted fields; `TROIKA_DROPPED` counts them. A
 //! name that RocketMQ reserves gets the prefix `TROIKA_`, so that no foreign message is taken for a
-//! delayed or transactional one. A body beyond [`BODY_BYTES_MAX`] does not fit a frame: it is
-//! delivered empty, with its size in `TROIKA_BODY_BYTES`.
+//! delayed or transactional one. A body is never changed to fit: see [`broker::partition_body`].
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -37,14 +36,10 @@ use super::{
 use crate::conversions::{Conversion, ConvertedForm};
 use crate::language::StoredLanguage;
 
-/// Maximum body size, so that a frame has space for headers and properties.
-pub const BODY_BYTES_MAX: usize = 15 << 20;
-
 /// Space reserved for the marker that counts dropped properties.
 const MARKER_BYTES: usize = 48;
 
 const DROPPED: &str = "TROIKA_DROPPED";
-const BODY_BYTES: &str = "TROIKA_BODY_BYTES";
 const MESSAGE_ID: &str = "TROIKA_MESSAGE_ID";
 const KIND: &str = "TROIKA_TYPE";
 pub(super) const REPLY_TO: &str = "TROIKA_REPLY_TO";
@@ -124,12 +119,6 @@ fn convert<'p>(
     text.add(name::UNIQ_KEY, &unique);
     text.add(name::TAGS, envelope.key);
     let body = body_bytes(&portable.body);
-    let body = if body.len() > BODY_BYTES_MAX {
-        text.add(BODY_BYTES, &body.len().to_string());
-        Cow::Borrowed(&[][..])
-    } else {
-        body
-    };
     translated(portable, &mut text);
     for (key, value) in &portable.properties {
         // The tag is the message key; a property of that name is ignored.

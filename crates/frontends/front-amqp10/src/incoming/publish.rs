@@ -2,6 +2,7 @@
 
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ClientCounters;
+use broker::partition_body;
 use broker::record::Envelope;
 use broker::topology::{Address, OtherTargets};
 use declarations::rabbitmq::error::AmqpError;
@@ -11,6 +12,7 @@ use gateway::guard::SendPermit;
 use gateway::sender::MessageSender;
 
 use super::{TransferReceipt, TransferVerdict};
+use crate::answers::Amqp10Token;
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
 
@@ -86,8 +88,11 @@ impl<'a> RoutedTransfer<'a> {
             {
                 scope.flush_accepted();
             }
+            // A topic refuses a body that is too large. Only the end of its link can tell that to this sender.
+            let ends_link = receipt.is_settled
+                && partition_body::has_partition(&scope.shared.routing.destinations);
             let publish = PublishCommand {
-                token,
+                token: token.or(ends_link.then(|| Amqp10Token::Link(receipt.link).into())),
                 envelope: self.envelope,
                 destinations: &scope.shared.routing.destinations,
                 tag_hash: self.tag_hash,
@@ -102,6 +107,9 @@ impl<'a> RoutedTransfer<'a> {
                 self.others.holds(),
                 &native,
             );
+            if ends_link {
+                scope.cx.commands.omit_confirm();
+            }
         } else {
             (scope.cx.commands).note_unrouted(scope.client.session, self.envelope, &native);
         }

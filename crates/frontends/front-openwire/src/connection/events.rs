@@ -88,6 +88,9 @@ impl OpenwireConnection {
                 let base = BaseCommand::request((number as u32).cast_signed());
                 scope.reply(base, result.map_err(refused));
             }
+            OpenwireToken::AsyncSend => {
+                scope.reply(BaseCommand::default(), result.map_err(refused))
+            }
             OpenwireToken::Retry | OpenwireToken::Continue => {
                 if awaited == OpenwireToken::Retry
                     && let Err(refusal) = result

@@ -59,10 +59,8 @@ impl OpenwireSessions {
                 }
             }
         }
-        let token = match message.base.response_required {
-            true => OpenwireToken::response(message.base),
-            false => OpenwireToken::Nothing.token(0),
-        };
+        let token = scope.token_of_send(message.base);
+        let token = token.unwrap_or(OpenwireToken::Nothing.token(0));
         scope.cx.commands.commit(scope.session, token);
         scope.await_copies();
         Ok(())

@@ -94,8 +94,7 @@ impl PreparedMessage {
             scope.respond(message.base);
             return Ok(());
         }
-        let base = message.base;
-        let token = (base.response_required).then(|| OpenwireToken::response(base));
+        let token = scope.token_of_send(message.base);
         let key = (scope.wire.network.as_ref()).and_then(|peer| peer.key_to_log(message));
         if let (Some(token), Some(key)) = (token, key) {
             scope.cx.commands.begin(scope.session);
@@ -121,7 +120,8 @@ impl PreparedMessage {
             return self.publish_composite(consumers, scope);
         }
         let place = &self.destination;
-        self.count_sent(place, token.is_some(), scope);
+        let is_confirmed = OpenwireToken::is_confirm(token);
+        self.count_sent(place, is_confirmed, scope);
         let object = place.object();
         let (address, key) = object.route();
         let Some(routed) = scope.cx.names.address(address) else {
@@ -131,6 +131,9 @@ impl PreparedMessage {
         };
         if let Some(job) = &self.job {
             self.publish_job(job, (address, key), token, scope);
+            if !is_confirmed {
+                scope.cx.commands.omit_confirm();
+            }
             return true;
         }
         let view = OpenwireView::new(self.record.for_routing());
@@ -178,6 +181,9 @@ impl PreparedMessage {
             Some(extras) => {
                 commands.publish_with_extras(session, self.permit, publish, holds, extras, native)
             }
+        }
+        if !is_confirmed {
+            commands.omit_confirm();
         }
         self.count_routed(place, destinations, scope);
         self.apply_policy_to_sent(place, destinations > 0, consumers, scope);

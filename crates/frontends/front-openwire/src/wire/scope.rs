@@ -69,6 +69,18 @@ impl OpenwireScope<'_, '_> {
         Ok(CommandProgress::Done)
     }
 
+    /// The token for a message. As in ActiveMQ, a bridge gets no ConnectionError, at which it would stop.
+    #[inline]
+    pub fn token_of_send(&self, base: BaseCommand) -> Option<Token> {
+        if base.response_required {
+            return Some(OpenwireToken::response(base));
+        }
+        self.wire
+            .network
+            .is_none()
+            .then(|| OpenwireToken::AsyncSend.token(0))
+    }
+
     /// Responds when all earlier commands are completed.
     pub fn settle_then_respond(&mut self, base: BaseCommand) {
         if base.response_required {

@@ -31,10 +31,12 @@ pub(crate) enum OpenwireToken {
     Demand,
     /// This consumer of a bridge was attached.
     DemandAttached,
+    /// A message was sent without a request for a response. Its refusal becomes a ConnectionError.
+    AsyncSend,
 }
 
 impl OpenwireToken {
-    const ALL: [OpenwireToken; 13] = [
+    const ALL: [OpenwireToken; 14] = [
         OpenwireToken::Nothing,
         OpenwireToken::Response,
         OpenwireToken::Retry,
@@ -48,6 +50,7 @@ impl OpenwireToken {
         OpenwireToken::Branch,
         OpenwireToken::Demand,
         OpenwireToken::DemandAttached,
+        OpenwireToken::AsyncSend,
     ];
 
     pub fn token(self, number: u64) -> Token {
@@ -56,6 +59,11 @@ impl OpenwireToken {
 
     pub fn response(base: BaseCommand) -> Token {
         OpenwireToken::Response.token(u64::from(base.command_id.cast_unsigned()))
+    }
+
+    /// Whether the client waits for the answer to a publish with this token.
+    pub fn is_confirm(token: Option<Token>) -> bool {
+        token.is_some_and(|it| it != OpenwireToken::AsyncSend.token(0))
     }
 
     pub fn of(token: Token) -> (OpenwireToken, u64) {

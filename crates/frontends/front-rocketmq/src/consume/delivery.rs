@@ -1,11 +1,36 @@
 //! Encodes a stored record for a RocketMQ client: copied with the broker's fields filled in, or
 //! converted if it is from another protocol.
 
+use broker::id::{PartitionId, Position, SessionId};
+use broker::limits_met::Limit;
 use broker::record::Record;
+use declarations::rocketmq::topic;
 use formats::conversions::Conversion;
 use formats::convert::to_rocketmq::{self, RocketmqLocation};
 use formats::language::StoredLanguage;
+use gateway::frontend::Context;
 use remoting::message::{Patch, RemotingRecord as Stored, copy_patched};
+
+/// Tells the operator that a consumer skips a message whose body [fits no frame](formats::rocketmq::body::fits_frame).
+/// The message stays in its topic.
+#[cold]
+pub fn report_skipped(
+    session: SessionId,
+    (topic, partition, offset): (&str, PartitionId, Position),
+    cx: &mut Context<'_>,
+) {
+    let place = format!(
+        "{topic}, queue {}, offset {offset}",
+        topic::queue_id(partition.number)
+    );
+    let limit = Limit::fixed("bytes of a stored body for a RocketMQ consumer");
+    cx.topology
+        .limits_met()
+        .note(limit, cx.topology.party_of(session).about(&place));
+    let text =
+        format_args!("a message is skipped, because its body fits no frame of RocketMQ: {place}");
+    cx.connections.log_refusal(session, text);
+}
 
 pub fn append(bytes: &[u8], location: &RocketmqLocation<'_>, out: &mut Vec<u8>) {
     append_shared(bytes, location, Conversion::default(), out);

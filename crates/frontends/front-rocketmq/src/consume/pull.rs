@@ -1,6 +1,7 @@
 //! Handles pulls (11 and 361). A pull reads from a partition. If it reaches the end without a
 //! message, it may wait until a matching message arrives.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use broker::command_batch::{Command, LeaseSource, PartitionRead};
@@ -12,6 +13,7 @@ use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::convert::to_rocketmq::RocketmqLocation;
+use formats::rocketmq::body::fits_frame;
 use gateway::access::Action;
 use gateway::frontend::Context;
 use remoting::ResponseCode;
@@ -174,7 +176,22 @@ impl RocketmqConsumer {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
-        let messages = &result.messages[..];
+        let mut messages = Cow::from(&result.messages[..]);
+        // Within the default limit, a large message is alone.
+        let may_be_large = messages.len() == 1 || pull.bytes_max > BYTES_MAX;
+        for (position, message) in result.messages.iter().take_while(|_| may_be_large) {
+            if scope
+                .cx
+                .records
+                .record(*message)
+                .is_some_and(|it| !fits_frame(it))
+            {
+                let place = (&*pull.topic, pull.partition, *position);
+                delivery::report_skipped(responder.session, place, scope.cx);
+                messages.to_mut().retain(|(other, _)| other != position);
+            }
+        }
+        let messages = &messages[..];
         self.count_pull(messages.len(), scope);
         let bounds = &result.bounds;
         let reader = (pull.group, pull.partition);
@@ -184,8 +201,10 @@ impl RocketmqConsumer {
         }
         let (code, remark, next) = match result.outcome {
             _ if is_not_copied => (PullRetryImmediately, "OFFSET_OVERFLOW_BADLY", pull.offset),
-            ReadOutcome::Found => (Success, "FOUND", result.next),
-            ReadOutcome::NoneMatched => (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next),
+            ReadOutcome::Found if !messages.is_empty() => (Success, "FOUND", result.next),
+            ReadOutcome::Found | ReadOutcome::NoneMatched => {
+                (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next)
+            }
             ReadOutcome::AtEnd => (PullNotFound, "OFFSET_OVERFLOW_ONE", pull.offset),
             ReadOutcome::PastEnd => (PullOffsetMoved, "OFFSET_OVERFLOW_BADLY", bounds.next),
             ReadOutcome::BeforeFirst => (PullOffsetMoved, "OFFSET_TOO_SMALL", bounds.first),
@@ -232,8 +251,7 @@ impl RocketmqConsumer {
         pace.pulled(reader, count, lag, scope.cx.steady_now());
         let (host, own_host) = (scope.caller.host, scope.shared.settings.own_host());
         let (mut bytes, conversion) = (0, scope.cx.read_conversions(pull.group.0));
-        // Within the default limit, a large message is alone.
-        let size = if messages.len() == 1 || pull.bytes_max > BYTES_MAX {
+        let size = if may_be_large {
             let records = messages
                 .iter()
                 .filter_map(|(_, it)| scope.cx.records.record(*it));

@@ -133,6 +133,12 @@ impl<'a> GuardedCommands<'a> {
         self.0.publish(session, publish, native);
     }
 
+    /// See [`CommandBatch::omit_confirm`].
+    #[inline]
+    pub fn omit_confirm(&mut self) {
+        self.0.omit_confirm();
+    }
+
     /// # Panics
     /// As [`GuardedCommands::publish`], and in a transaction.
     #[inline]

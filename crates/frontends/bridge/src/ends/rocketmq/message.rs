@@ -3,10 +3,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use broker::id::{Index, MessageRef, ShardId};
+use broker::partition_body::BYTES_MAX as BODY_BYTES_MAX;
 use broker::record::Record;
 use formats::convert::from_rocketmq::is_reserved;
 use formats::convert::portable;
-use formats::convert::to_rocketmq::{self, BODY_BYTES_MAX, RocketmqLocation};
+use formats::convert::to_rocketmq::{self, RocketmqLocation};
 use formats::language::StoredLanguage;
 use remoting::message::properties::{self, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, RemotingRecord, UniqueKey, sys_flag};
@@ -72,7 +73,6 @@ impl ProducedMessage {
             record.native
         };
         let (stored, _) = RemotingRecord::decode(native).map_err(|error| error.to_string())?;
-        // The conversion empties a body that is too large.
         if stored.body.is_empty() || stored.body.len() > BODY_BYTES_MAX {
             return Err(format!(
                 "RocketMQ takes only bodies of 1 to {BODY_BYTES_MAX} bytes"

@@ -148,7 +148,8 @@ impl RocketmqConsumer {
             polling_full: Some(is_full),
         };
         match (continuation, result) {
-            (PopContinuation::Take(pop), Ok(LeaseAnswer::Taken(taken))) => {
+            (PopContinuation::Take(pop), Ok(LeaseAnswer::Taken(mut taken))) => {
+                pop.skip_too_large(responder.session, &mut taken, scope);
                 self.popped(responder, &pop, &taken, scope);
             }
             (PopContinuation::Notification(_), Ok(LeaseAnswer::Taken(taken))) => {

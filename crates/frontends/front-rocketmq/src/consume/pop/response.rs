@@ -6,11 +6,15 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use broker::command_batch::{LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage};
+use broker::command_batch::{
+    LeaseCommand, LeaseReceipt, LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage,
+};
+use broker::id::SessionId;
 use broker::refusal::Refusal;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
 use formats::convert::to_rocketmq::RocketmqLocation;
+use formats::rocketmq::body::fits_frame;
 use gateway::common_limits;
 use gateway::frontend::Context;
 use remoting::ResponseCode;
@@ -47,6 +51,39 @@ impl PopRequest {
         match self.take.mode {
             TakeMode::Lease { duration_ms, .. } => Some(duration_ms),
             TakeMode::Peek | TakeMode::Watch => None,
+        }
+    }
+
+    /// Takes out the messages that fit no frame, and ends their leases: they would come again for ever.
+    pub(super) fn skip_too_large(
+        &self,
+        session: SessionId,
+        taken: &mut TakeResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let records = &taken.records;
+        let is_too_large = |one: &mut TakenMessage| !fits_frame(&records[one.record.clone()]);
+        for one in taken.messages.extract_if(.., is_too_large) {
+            delivery::report_skipped(
+                session,
+                (&self.topic, one.partition, one.position),
+                scope.cx,
+            );
+            let receipt = LeaseReceipt {
+                group: self.take.source.group,
+                partition: one.partition,
+                positions: one.position..one.position.next(),
+                stamp: taken.stamp,
+            };
+            let ack = LeaseCommand::Acknowledge {
+                token: None,
+                receipt,
+            };
+            if self.invisible_ms().is_some()
+                && let Ok(ack) = scope.caller.rights().permit(ack.into(), scope.cx)
+            {
+                scope.cx.commands.push(session, ack);
+            }
         }
     }
 
