@@ -159,7 +159,7 @@ impl Node {
             self.visible.limits_met().note(Limit::PARTITION_BODY, party);
             return Err(Obstacle::Topology);
         }
-        let envelope = letter.envelope;
+        let mut envelope = letter.envelope;
         let routed = targets.destinations.len();
         self.break_cycles(&envelope, reason, &mut targets.destinations);
         let in_cycles = routed - targets.destinations.len();
