@@ -12,7 +12,7 @@ use broker::limits_met::Limit;
 use broker::memory::MEMORY_LIMIT_MIN;
 use broker::topology::{
     NamespaceAccess, PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange,
-    UserOrigin, UserSpec, compile_pattern,
+    TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
 use config::password::PasswordHashing;
 use config::{PasswordRule, SecretKey, password};
@@ -35,6 +35,7 @@ use crate::login_check;
 use crate::memory::MeasureProcess;
 use crate::rabbitmq::limits;
 use crate::rabbitmq::users::LOOPBACK_USER;
+use crate::restricting_tags;
 use crate::service::ControlState;
 
 /// Changes of a list of users that the event loop makes in one step.
@@ -75,7 +76,8 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
         };
         let user = TopologyChange::SetUser(with_change(spec, &change, &rule)?);
         changes.push((NamespaceId::DEFAULT, user));
-        changes.extend(listed_permissions(list, name).map(|it| (namespace, it)));
+        let permissions = listed_permissions(list, name, draft.scope(namespace));
+        changes.extend(permissions.map(|it| (namespace, it)));
     }
     for some in changes.chunks(CHANGES_AT_ONCE) {
         let Ok(tried) = ApplyChanges::apply(&mut draft, some.to_vec());
@@ -99,7 +101,8 @@ fn check_room(
 ) -> Result<(), ControlError> {
     let names = list.password_hashes.keys();
     let users = names.filter(|name| topology.user(name).is_none()).count() as u64;
-    let objects = 1 + listed_permissions(list, "").count() as u64;
+    let objects =
+        1 + u64::from(list.permission.is_some()) + u64::from(list.topic_permission.is_some());
     let needed = users * objects * LISTED_OBJECT_BYTES;
     let size = handle.ask(MeasureProcess)?;
     let Some((used, limit)) = size.heap_bytes.zip(size.limit_bytes) else {
@@ -119,7 +122,11 @@ fn check_room(
 }
 
 /// The topic permission is first, because it restricts what the other one allows.
-fn listed_permissions(list: &UserList, user: &str) -> impl Iterator<Item = TopologyChange> {
+fn listed_permissions(
+    list: &UserList,
+    user: &str,
+    names: TopologyScope<'_>,
+) -> impl Iterator<Item = TopologyChange> {
     let for_topic = list
         .topic_permission
         .as_ref()
@@ -131,12 +138,12 @@ fn listed_permissions(list: &UserList, user: &str) -> impl Iterator<Item = Topol
             })
         });
     let for_vhost = list.permission.as_ref().map(|[configure, write, read]| {
-        TopologyChange::SetPermission(PermissionSpec {
+        TopologyChange::SetPermission(names.with_kept_rules(PermissionSpec {
             configure: configure.as_str().into(),
             write: write.as_str().into(),
             read: read.as_str().into(),
             ..PermissionSpec::new(user)
-        })
+        }))
     });
     for_topic.into_iter().chain(for_vhost)
 }
@@ -260,7 +267,14 @@ fn with_change(
         spec.signing_secret = (!secret.is_empty()).then(|| SigningSecret::new(secret));
     }
     if let Some(tags) = &change.tags {
-        spec.tags = tags.iter().map(|tag| Arc::from(&**tag)).collect();
+        let tags = Vec::from_iter(tags.iter().map(|tag| Arc::from(&**tag)));
+        if let Some(tag) = restricting_tags::dropped(&spec.tags, &tags).next() {
+            return Err(ControlError::Refused(format!(
+                "the tag {tag} restricts user \"{}\"; list it again, or end it with the tag no-{tag}",
+                spec.name
+            )));
+        }
+        spec.tags = restricting_tags::without_endings(tags);
     }
     if let Some(max) = change.max_connections {
         spec.connections_max = u64::try_from(max).ok();
@@ -338,7 +352,11 @@ pub(super) fn set_permission(
         read: checked_pattern(handle, &change.read)?,
         ..PermissionSpec::new(&*change.user)
     };
-    change_in_vhost(handle, &change.vhost, TopologyChange::SetPermission(spec))
+    let _alone = handle.lock_rewriting();
+    let topology = handle.ask(TakeTopology)?;
+    let names = scope(&topology, &change.vhost)?;
+    let change = TopologyChange::SetPermission(names.with_kept_rules(spec));
+    change_in(handle, names.namespace(), change).map(drop)
 }
 
 pub(super) fn delete_permission(

@@ -11,9 +11,10 @@ use declarations::rocketmq::acl_entry::entry_line;
 use gateway::access::shown_topic_pattern;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use server::setup::users::{origin_after_change, secret_after_change};
+use server::setup::users::{is_built_in, origin_after_change, secret_after_change};
 
 use super::limits::{shown, stored};
+use crate::restricting_tags;
 
 /// RabbitMQ restricts this user to loopback, whatever its password is.
 pub(crate) const LOOPBACK_USER: &str = "guest";
@@ -107,9 +108,13 @@ impl UserDefinition {
             },
         };
         let mut user = UserSpec {
-            tags: self.tags.names(),
-            connections_max: self.limit("max-connections")?,
-            channels_max: self.limit("max-channels")?,
+            tags: self.tags_beside(known),
+            connections_max: self
+                .limit("max-connections")?
+                .or(known.and_then(|it| it.connections_max)),
+            channels_max: self
+                .limit("max-channels")?
+                .or(known.and_then(|it| it.channels_max)),
             signing_secret: known.and_then(|known| secret_after_change(known, &hash)),
             origin: known.map_or(UserOrigin::Runtime, origin_after_change),
             is_disabled: self
@@ -122,12 +127,20 @@ impl UserDefinition {
             rule.check(secret)?;
             user.signing_secret = Some(broker::topology::SigningSecret::new(secret));
         }
-        // Definitions do not say who is restricted. Everybody knows the default password, so with it the
-        // restriction stays.
-        let is_restricted = known.is_some_and(|known| known.loopback_only);
-        user.loopback_only =
-            self.name == LOOPBACK_USER || (is_restricted && has_default_password(&user));
+        // Definitions do not say who is restricted. A default user is restricted only for its password.
+        let is_restricted = |known: &UserSpec| {
+            known.loopback_only && (!is_built_in(known) || has_default_password(&user))
+        };
+        let is_restricted = known.is_some_and(is_restricted);
+        user.loopback_only = self.name == LOOPBACK_USER || is_restricted;
         Ok(user)
+    }
+
+    /// With the restricting tags of the known user that the definition does not name.
+    fn tags_beside(&self, known: Option<&UserSpec>) -> Vec<Arc<str>> {
+        let (known, tags) = (known.map_or(&[][..], |it| &it.tags), self.tags.names());
+        let kept = Vec::from_iter(restricting_tags::dropped(known, &tags).cloned());
+        [restricting_tags::without_endings(tags), kept].concat()
     }
 
     /// A negative number is no limit.

@@ -101,6 +101,18 @@ impl RuledRequest<'_> {
     }
 }
 
+impl RuledOperation {
+    /// These operations, with single ones in place of `All`. `List` follows from each of them.
+    pub fn each_of(operations: &[RuledOperation]) -> Vec<RuledOperation> {
+        use RuledOperation::{All, Consume, Create, Delete, Inspect, Publish, Update};
+        if operations.contains(&All) {
+            vec![Publish, Consume, Create, Update, Delete, Inspect]
+        } else {
+            operations.to_vec()
+        }
+    }
+}
+
 impl SourceNetwork {
     pub fn contains(self, address: IpAddr) -> bool {
         // An IPv4 address is compared in its IPv6 form, in which a network may be written, too.

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 
 use patterns::{NamePattern, with_literal};
 
-use super::access_rule::{ACCESS_RULES_MAX, AccessRule};
+use super::access_rule::{ACCESS_RULES_MAX, AccessRule, RuledOperation};
 use super::options::UnknownOption;
 use super::pattern::Pattern;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
@@ -42,9 +42,10 @@ pub struct PermissionSpec {
     pub configure: Arc<str>,
     pub write: Arc<str>,
     pub read: Arc<str>,
-    /// They are set and replaced together with the patterns.
+    /// They are stored together with the patterns. See [`TopologyScope::with_kept_rules`].
     pub rules: Vec<AccessRule>,
-    /// The user may not enter the namespace. Only stored for users that need no permissions.
+    /// The user may not enter the namespace. Only stored for users that need no permissions, or to keep the rules
+    /// that deny.
     pub revoked: bool,
     pub unknown_options: Box<[UnknownOption]>,
 }
@@ -137,6 +138,33 @@ impl Permission {
             read: LazyPattern::new(Arc::clone(&spec.read)),
             spec,
         }
+    }
+
+    /// `None` if the patterns permit nothing of what the rule allows.
+    fn narrowed(&self, rule: &AccessRule) -> Option<AccessRule> {
+        use RuledOperation::{All, Consume, Create, Delete, Inspect, List, Publish, Update};
+        let covers = |action, pattern: &str| {
+            pattern == ".*" || (!rule.is_prefix && self.permits(action, &rule.name))
+        };
+        let configures = covers(Action::Configure, &self.spec.configure);
+        let writes = covers(Action::Write, &self.spec.write);
+        let reads = covers(Action::Read, &self.spec.read);
+        let is_permitted = |operation: &RuledOperation| match operation {
+            All => configures && writes && reads,
+            Create | Update | Delete => configures,
+            Publish => writes,
+            Consume | Inspect => reads,
+            List => configures || writes || reads,
+        };
+        if !rule.allows || rule.operations.iter().all(is_permitted) {
+            return Some(rule.clone());
+        }
+        let mut operations = RuledOperation::each_of(&rule.operations);
+        operations.retain(is_permitted);
+        (!operations.is_empty()).then(|| AccessRule {
+            operations,
+            ..rule.clone()
+        })
     }
 
     /// Whether the user may do this with a resource of this name.
@@ -272,6 +300,21 @@ impl<'t> TopologyScope<'t> {
         }
     }
 
+    /// The rules of a user, also those that outlast its permission.
+    pub fn stored_rules(self, user: &str) -> &'t [AccessRule] {
+        let permission = self.names().and_then(|names| names.permissions.get(user));
+        permission.map_or(&[], |it| &it.spec.rules)
+    }
+
+    /// For a command that names only the patterns. Each rule that denies stays. A rule that allows stays as far as the
+    /// new patterns permit the same, so the user gets no more than they say.
+    pub fn with_kept_rules(self, spec: PermissionSpec) -> PermissionSpec {
+        let new = Permission::new(spec.clone(), self.topology.exhaustions.clone());
+        let rules = self.stored_rules(&spec.user).iter();
+        let rules = rules.filter_map(|rule| new.narrowed(rule)).collect();
+        PermissionSpec { rules, ..spec }
+    }
+
     /// The users that may enter, sorted by name. It looks at no others.
     pub fn admitted_users(self) -> impl Iterator<Item = &'t Arc<UserSpec>> {
         let granted = self.permissions().map(|permission| &permission.spec.user);
@@ -361,14 +404,18 @@ impl TopologyScope<'_> {
         }
         let (namespace, user) = (self.namespace(), Arc::clone(user));
         let known = self.topology.user(&user);
-        let fact = match known.is_some_and(|known| known.needs_permissions) {
-            true => TopologyFact::PermissionRemoved { namespace, user },
-            // Without a record, the user would have all permissions again.
-            false => TopologyFact::PermissionSet(PermissionSpec {
+        let mut rules = self.stored_rules(&user).to_vec();
+        rules.retain(|rule| !rule.allows);
+        let fact = if rules.is_empty() && known.is_some_and(|known| known.needs_permissions) {
+            TopologyFact::PermissionRemoved { namespace, user }
+        } else {
+            // Without a record, the user would have all permissions again, or the next one would lack the denials.
+            TopologyFact::PermissionSet(PermissionSpec {
                 namespace,
+                rules,
                 revoked: true,
                 ..PermissionSpec::new(user)
-            }),
+            })
         };
         let answer = TopologyAnswer::Deleted { existed: true };
         Ok(TopologyPlan::one(fact, answer))

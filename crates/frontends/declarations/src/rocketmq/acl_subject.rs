@@ -15,7 +15,7 @@ use super::acl_entry::{general_rule, quoted, too_many_entries};
 pub struct AclSubject {
     /// `None` if it does not exist.
     pub user: Option<UserSpec>,
-    /// Empty if the user may not enter.
+    /// It has no patterns if the user may not enter.
     pub permission: PermissionSpec,
 }
 
@@ -33,7 +33,10 @@ impl AclSubject {
         AclSubject {
             user: names.topology().user(name).map(|user| (**user).clone()),
             permission: match names.access(name) {
-                NamespaceAccess::Refused => empty,
+                NamespaceAccess::Refused => PermissionSpec {
+                    rules: names.stored_rules(name).to_vec(),
+                    ..empty
+                },
                 NamespaceAccess::Limited(permission) => permission.spec.clone(),
                 NamespaceAccess::Full => PermissionSpec {
                     configure: ".*".into(),
@@ -106,11 +109,13 @@ impl AclSubject {
         }
         let version = topology.require_version(MACHINE_VERSION_THIRD, "an access rule");
         version.map_err(|refusal| refusal.to_string())?;
-        changes.push(if has_permission {
-            TopologyChange::SetPermission(after.permission)
-        } else {
-            TopologyChange::DeletePermission { user: name }
-        });
+        // A deletion alone would keep the denials.
+        if has_permission || self.permission.rules.iter().any(|rule| !rule.allows) {
+            changes.push(TopologyChange::SetPermission(after.permission));
+        }
+        if !has_permission {
+            changes.push(TopologyChange::DeletePermission { user: name });
+        }
         Ok(changes)
     }
 }

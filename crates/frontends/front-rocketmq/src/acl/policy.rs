@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use broker::limits_met::RefusalReason;
-use broker::topology::{ACCESS_RULES_MAX, AccessLayer, AccessRule, PermissionSpec};
+use broker::topology::{ACCESS_RULES_MAX, AccessLayer, AccessRule, PermissionSpec, RuledOperation};
 use declarations::rocketmq::acl_decision::has_tag;
 use declarations::rocketmq::acl_entry::{
     entry_of, identity, layer_of, policy_type, rule_of, too_many_entries,
@@ -65,7 +65,12 @@ impl PolicyEdit {
         let of_patterns = pattern_entries(subject);
         let rules = &mut subject.permission.rules;
         match self {
-            PolicyEdit::Merge(added) => *rules = merged(rules, added),
+            PolicyEdit::Merge(added) => {
+                // In Apache, no entry means no right. Here the patterns would decide.
+                let has_patterns = !of_patterns.is_empty();
+                let kept = has_patterns.then(|| unnamed_denials(rules, added));
+                *rules = merged(rules, &[added.clone(), kept.unwrap_or_default()].concat());
+            }
             PolicyEdit::Delete(named) => {
                 let (count, resource) = (rules.len(), entry_of(named).resource);
                 rules.retain(|rule| identity(rule) != identity(named));
@@ -90,6 +95,34 @@ impl PolicyEdit {
 
 fn kept_patterns(user: &str) -> String {
     format!("this is the permission of user \"{user}\": change it with `troika permission`")
+}
+
+/// What the entries that `added` replaces deny, and `added` does not name.
+fn unnamed_denials(known: &[AccessRule], added: &[AccessRule]) -> Vec<AccessRule> {
+    use RuledOperation::{Consume, Inspect, Update};
+    let mut named = HashMap::<_, Vec<RuledOperation>>::new();
+    for rule in added {
+        let operations = named.entry(identity(rule)).or_default();
+        operations.extend(RuledOperation::each_of(&rule.operations));
+        // A consumer also reads and sets offsets.
+        if rule.allows && rule.operations.contains(&Consume) {
+            operations.extend([Inspect, Update]);
+        }
+    }
+    let rest = |rule: &AccessRule| {
+        let named = named.get(&identity(rule))?;
+        let mut operations = RuledOperation::each_of(&rule.operations);
+        operations.retain(|it| !named.contains(it));
+        (!operations.is_empty()).then(|| AccessRule {
+            operations,
+            ..rule.clone()
+        })
+    };
+    known
+        .iter()
+        .filter(|rule| !rule.allows)
+        .filter_map(rest)
+        .collect()
 }
 
 /// An entry keeps its place when it is replaced.

@@ -1,5 +1,6 @@
 //! The change that creates an object of a document.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use api::bridge::BridgeKind;
@@ -14,7 +15,7 @@ use broker::topology::{
 };
 use config::PasswordRule;
 use declarations::rocketmq::acl_account::{AccountEdit, WrittenRights};
-use declarations::rocketmq::acl_entry::entry_of_line;
+use declarations::rocketmq::acl_entry::{entry_of_line, identity};
 use gateway::access::stored_topic_pattern;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -248,7 +249,7 @@ fn vhost(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         spec.protected = protected;
     }
     if let Some(limits) = limits {
-        limits::set(&mut spec, &limits)?;
+        limits::change(&mut spec, &limits)?;
     }
     if let Some(name) = metadata.default_queue_type {
         spec.queue_type = match &*name {
@@ -316,23 +317,34 @@ fn permission(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String>
     let definition: PermissionDefinition = read(object)?;
     let (scope, _) = context.scope(&definition.vhost)?;
     // A file from RabbitMQ knows nothing of them, and must not end a denial.
-    let known = scope.access(&definition.user).rules();
+    let known = scope.stored_rules(&definition.user);
     let (account, mut notes) = (&definition.rocketmq_account, Vec::new());
     let are_kept = definition.rocketmq_acl.is_none() && account.is_none() && !known.is_empty();
     let kept =
         are_kept.then(|| "the user's ACL entries stay: the file has no rocketmq_acl".to_owned());
+    let mut rules = match (account, &definition.rocketmq_acl) {
+        (Some(_), Some(_)) => return Err("it has both rocketmq_acl and rocketmq_account".into()),
+        (Some(account), None) => account.rules(&mut notes)?,
+        (None, Some(lines)) => lines
+            .iter()
+            .map(|line| entry_of_line(line))
+            .collect::<Result<_, _>>()?,
+        (None, None) => known.to_vec(),
+    };
+    let named: HashSet<_> = rules.iter().map(identity).collect();
+    let unnamed = known
+        .iter()
+        .filter(|it| !it.allows && !named.contains(&identity(it)));
+    let unnamed = Vec::from_iter(unnamed.cloned());
+    if !unnamed.is_empty() {
+        notes.push(
+            "the Deny entries that the file lacks stay; `mqadmin deleteAcl` removes them"
+                .to_owned(),
+        );
+    }
+    rules.extend(unnamed);
     let change = TopologyChange::SetPermission(PermissionSpec {
-        rules: match (account, &definition.rocketmq_acl) {
-            (Some(_), Some(_)) => {
-                return Err("it has both rocketmq_acl and rocketmq_account".into());
-            }
-            (Some(account), None) => account.rules(&mut notes)?,
-            (None, Some(lines)) => lines
-                .iter()
-                .map(|line| entry_of_line(line))
-                .collect::<Result<_, _>>()?,
-            (None, None) => known.to_vec(),
-        },
+        rules,
         configure: checked(scope, definition.configure)?,
         write: checked(scope, definition.write)?,
         read: checked(scope, definition.read)?,
@@ -445,7 +457,7 @@ fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> 
             let known = context.topology.namespace(vhost);
             let known = known.ok_or_else(|| format!("no virtual host \"{vhost}\""))?;
             let mut spec = NamespaceSpec::clone(&known.spec);
-            limits::set(&mut spec, &read(&value)?)?;
+            limits::change(&mut spec, &read(&value)?)?;
             let change = TopologyChange::SetNamespace(spec);
             Ok(Plan::change(NamespaceId::DEFAULT, change))
         }
