@@ -7,8 +7,6 @@
 //! stored as a delayed message that is due, which waits for room.
 //!
 //! A start finds the undecided messages by reading both partitions from their last offsets.
-//!
-//! Caveat: a user who may read `RMQ_SYS_TRANS_HALF_TOPIC` can read the half messages of all topics.
 
 mod checks;
 pub(crate) mod half_messages;

@@ -606,3 +606,37 @@ fn only_an_entry_with_its_name_opens_the_messages_of_the_delay_levels() {
     it.add(&["Custom Topic:SCHEDULE_TOPIC_XXXX Sub,Get Allow"]);
     assert_eq!(it.can(SCHEDULE), "pi");
 }
+
+/// They have the transactional messages of all topics.
+#[test]
+fn only_an_entry_with_its_name_opens_the_messages_of_transactions() {
+    for topic in ["RMQ_SYS_TRANS_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC"] {
+        let mut it = AclWorld::new();
+        it.add(&["Custom Topic:* Sub,Get Allow", "Custom Group:CG Sub Allow"]);
+        assert_eq!(it.can(topic), "i", "{topic}");
+        it.add(&[&format!("Custom Topic:{topic} Sub,Get Allow")]);
+        assert_eq!(it.can(topic), "pi", "{topic}");
+    }
+}
+
+#[test]
+fn a_denial_ends_only_with_a_request_that_names_it() {
+    const DENY: &str = "Custom Topic:pay Sub Deny";
+    let mut it = AclWorld::new();
+    let everything = PermissionSpec {
+        write: ".*".into(),
+        read: ".*".into(),
+        ..PermissionSpec::new("guest")
+    };
+    it.world.change(TopologyChange::SetPermission(everything));
+    it.add(&[DENY, "Custom Topic:pay Pub Allow"]);
+    assert_eq!(it.lines("guest"), ["Custom Topic:pay Pub Allow", DENY]);
+    it.world.change(TopologyChange::DeletePermission {
+        user: "guest".into(),
+    });
+    it.add(&["Custom Topic:* Sub Allow"]);
+    assert_eq!(it.lines("guest"), [DENY, "Custom Topic:* Sub Allow"]);
+    assert_eq!(it.ask(Code::AuthDeleteAcl, &SUBJECT).code, 0);
+    let names = it.world.topology().scope(NamespaceId::DEFAULT);
+    assert_eq!(names.stored_rules("guest"), []);
+}

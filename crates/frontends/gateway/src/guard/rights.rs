@@ -13,7 +13,7 @@ use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::{by_patterns, decide, denies_topic, operations_of};
-use declarations::rocketmq::topic::{SCHEDULE as SCHEDULE_TOPIC, TRACE as TRACE_TOPIC};
+use declarations::rocketmq::topic::{CHECKED_OUT, HALF, SCHEDULE, TRACE as TRACE_TOPIC};
 use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
 
@@ -288,7 +288,7 @@ impl Rights {
             let rule = rule.flatten();
             return rule.is_none_or(|rule| rule.allows || rule.is_prefix);
         }
-        if self.reveals_delayed(action, resource, cx) {
+        if self.reveals_other_topics(action, resource, cx) {
             return rule.flatten().is_some_and(|it| it.allows && !it.is_prefix);
         }
         let (action, resource) = by_patterns(action, resource);
@@ -298,8 +298,14 @@ impl Rights {
         }
     }
 
-    /// The topic of the delay levels has the messages of all topics, so a pattern or a prefix opens only its figures.
-    fn reveals_delayed(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+    /// The topics of delay levels and of transactions have the messages of all topics, so a pattern or a prefix opens
+    /// only their figures.
+    fn reveals_other_topics(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> bool {
         const FIGURES: [RequestCode; 9] = [
             RequestCode::GetTopicStatsInfo,
             RequestCode::GetMaxOffset,
@@ -312,8 +318,13 @@ impl Rights {
             RequestCode::ViewBrokerStatsData,
         ];
         let is_figure = |request| FIGURES.iter().any(|code| code.to_wire() == request);
-        (action, resource) == (Action::Read, Resource::Address(SCHEDULE_TOPIC))
-            && !matches!(self.rules, ProtocolRules::Rocketmq { request, .. } if is_figure(request))
+        matches!(
+            (action, resource),
+            (
+                Action::Read,
+                Resource::Address(SCHEDULE | HALF | CHECKED_OUT)
+            )
+        ) && !matches!(self.rules, ProtocolRules::Rocketmq { request, .. } if is_figure(request))
             && !self.is_administrator(cx)
     }
 
@@ -331,7 +342,7 @@ impl Rights {
             _ => false,
         };
         !is_denied
-            && !self.reveals_delayed(action, resource, cx)
+            && !self.reveals_other_topics(action, resource, cx)
             && (action == Action::Write || !self.is_topic_of_another_connection(resource, cx))
             && self.pattern_permits(action, resource, cx)
             && (!is_shovel_queue(resource) || self.opens_shovel_queues(action, cx))
