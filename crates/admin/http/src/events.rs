@@ -139,6 +139,7 @@ pub(super) async fn watch_topology(node: Arc<ApiNode>) {
     let (mut version, mut told) = (0, Instant::now());
     loop {
         ticks.tick().await;
+        crate::sessions::end_revoked(&node).await;
         if node.events.news.receiver_count() == 0 {
             continue;
         }

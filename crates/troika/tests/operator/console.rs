@@ -135,6 +135,21 @@ fn a_session_has_the_present_rights_of_its_user() {
     assert_eq!(status("queues"), 401, "another user of that name");
 }
 
+#[test]
+fn a_session_without_requests_does_not_return_with_the_tags_of_its_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start(dir.path());
+    let ctl = |words: &str| done(dir.path(), &format!("rabbitmqctl {words}"));
+    crate::waiting::until("the session has ended", || {
+        let [cookie, _] = log_in(api);
+        ctl("set_user_tags guest none");
+        // A request would end the session itself, so there is no state to wait for.
+        std::thread::sleep(std::time::Duration::from_millis(1500));
+        ctl("set_user_tags guest administrator");
+        browse(api, "GET /api/queues", &[&cookie]).status == 401
+    });
+}
+
 /// The routes that only the console uses show what exists, and what would be.
 #[test]
 fn destinations_and_policies_are_shown() {

@@ -27,7 +27,9 @@ use broker::limits_met::Limit;
 use broker::topology::Topology;
 use config::HttpConfig;
 use config::logins::{BackendKind, ChainStep};
+use gateway::access::User;
 use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
 
 use super::login::{ApiUser, ChainedLogin, LoginTurn};
 use super::node::ApiNode;
@@ -311,6 +313,36 @@ pub(super) fn user(
         return Err(ApiError::session_ended());
     }
     user.map(Some)
+}
+
+/// Ends the sessions whose stored users could not log in now. Otherwise a session that makes no request would come back
+/// with its user's tags.
+pub(super) async fn end_revoked(node: &Arc<ApiNode>) {
+    let open = node
+        .sessions
+        .with_table(|table, now| table.stored_logins(now));
+    // The users of a follower may be stale.
+    if open.is_empty() || !node.control.handle.role().serves() {
+        return;
+    }
+    let node = Arc::clone(node);
+    let sweep = move || {
+        let Ok(topology) = node.topology() else {
+            return;
+        };
+        for (id, login) in open {
+            let holds = topology.user(&login.user).is_some_and(|user| {
+                *user.password_hash == *login.proof.password_hash
+                    && !user.is_disabled
+                    && ApiUser::of(User::stored(user)).is_management()
+            });
+            if !holds {
+                end(&node, &id);
+            }
+        }
+    };
+    // Fails only if the server is stopping.
+    let _ = spawn_blocking(sweep).await;
 }
 
 /// Ends a session at all nodes. It blocks.

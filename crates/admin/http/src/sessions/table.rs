@@ -114,6 +114,16 @@ impl SessionTable {
         !self.entries.values().any(|it| it.session.is_kept(now))
     }
 
+    /// The open sessions that no outside backend has proved, with their ids.
+    pub fn stored_logins(&self, now: u64) -> Vec<(String, SessionLogin)> {
+        let sessions = self.entries.iter().map(|(id, it)| (id, &it.session));
+        let open = sessions.filter(|(_, it)| it.is_kept(now) && !it.is_ended);
+        let stored = open.filter(|(_, it)| it.login.authorization().is_none());
+        stored
+            .map(|(id, it)| (id.clone(), it.login.clone()))
+            .collect()
+    }
+
     /// Whether a new session would replace another.
     pub fn is_full(&self, now: u64) -> bool {
         let sessions = self.entries.values().map(|entry| &entry.session);
