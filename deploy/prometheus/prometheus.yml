@@ -1,6 +1,7 @@
 # Scrapes a Troika server on this machine. On others, replace 127.0.0.1 and open the port there:
 # docs/reference/metrics.md.
-# With http.metrics_login, add a user with the tag monitoring, and uncomment basic_auth in each job.
+# Where clients need a login, so does each job but the first: add a user with the tag monitoring, and uncomment
+# basic_auth. With http.metrics_login = true, the first needs it, too.
 global:
   scrape_interval: 15s
 

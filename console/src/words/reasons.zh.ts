@@ -842,6 +842,12 @@ export const reasons: Record<string, string> = {
   'it must be true or false': '它必须是 true 或 false',
   "the user's ACL entries stay: the file has no rocketmq_acl":
     '该用户的 ACL 条目保持不变：文件中没有 rocketmq_acl',
+  'the Deny entries that the file lacks stay; `mqadmin deleteAcl` removes them':
+    '文件中没有的 Deny 条目保持不变；`mqadmin deleteAcl` 可以删除它们',
+  'the tag {} restricts user "{}"; list it again, or end it with the tag no-{}':
+    '标签 {1} 限制着用户“{2}”；请再次列出它，或用标签 no-{3} 终止它',
+  'the plugin is disabled; run `rabbitmq-plugins enable {}`':
+    '该插件已禁用；请运行 `rabbitmq-plugins enable {1}`',
   'it has both rocketmq_acl and rocketmq_account': '它同时有 rocketmq_acl 和 rocketmq_account',
   'only a shovel or an upstream can be paused': '只有 Shovel 或上游可以暂停',
   'the value of an operator policy must be an object': '运维策略的值必须是对象',
@@ -919,6 +925,7 @@ export const reasons: Record<string, string> = {
   'set alarm limit': '设置告警阈值',
   'raise alarm': '触发告警',
   'end raised alarm': '结束告警',
+  'apply plugins': '应用插件列表',
   'suspend listeners': '暂停监听端口',
   'resume listeners': '恢复监听端口',
   'set log level': '设置日志级别',

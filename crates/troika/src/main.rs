@@ -160,7 +160,7 @@ enum Verb {
     /// Run a health check of RabbitMQ's tool
     #[command(disable_help_flag = true)]
     RabbitmqDiagnostics(ToolArguments),
-    /// Show which of RabbitMQ's plugins are built in
+    /// List, disable and enable the built-in plugins of RabbitMQ
     #[command(disable_help_flag = true)]
     RabbitmqPlugins(ToolArguments),
     /// Show the replicas of queues, as RabbitMQ's tool does

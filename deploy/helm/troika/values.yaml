@@ -141,7 +141,7 @@ serviceMonitor:
   enabled: false
   labels: {}
   # A secret with the keys user and password, for a user with the tag monitoring. Without it, Prometheus gets the login
-  # of `auth` if settings.http.metrics_login is set.
+  # of `auth` if settings.http.metrics_login or metrics_per_object is true.
   existingSecret: ""
   interval: 30s
   scrapeTimeout: 10s

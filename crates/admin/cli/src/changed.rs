@@ -170,6 +170,7 @@ impl ChangedObject {
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::Stream(_)
             | ChangeRequest::ReleaseHold
+            | ChangeRequest::ApplyPlugins
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
             | ChangeRequest::CloseClients { .. }

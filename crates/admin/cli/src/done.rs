@@ -120,6 +120,7 @@ pub(crate) fn sentence(change: &ChangeRequest) -> Option<String> {
         | ChangeRequest::ReleaseHold
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }
+        | ChangeRequest::ApplyPlugins
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
         | ChangeRequest::CloseClients { .. }

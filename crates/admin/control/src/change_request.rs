@@ -237,6 +237,7 @@ impl ControlState {
                 Ok(done(handle.ask(ChangeAlarm(change))?))
             }
             ChangeRequest::SuspendListeners => Ok(done(handle.ask(SuspendListeners(true))?)),
+            ChangeRequest::ApplyPlugins => crate::plugins::apply(self).map(done),
             ChangeRequest::ResumeListeners => resume_listeners(handle).map(done),
             ChangeRequest::CloseClients { reason } => {
                 Ok(done(handle.ask(CloseClients(reason.clone()))?))

@@ -215,6 +215,7 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
             done("free table", &format!("{table} of user {user}"))
         }
         ChangeRequest::AcknowledgeDamage => done("acknowledge damage", ""),
+        ChangeRequest::ApplyPlugins => done("apply plugins", ""),
         ChangeRequest::SuspendListeners => done("suspend listeners", ""),
         ChangeRequest::ResumeListeners => done("resume listeners", ""),
         ChangeRequest::CloseClients { reason: _ } => done("close all connections of the node", ""),
@@ -322,6 +323,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::RollBackTransaction { .. }
         | ChangeRequest::FreeTable { .. }
         | ChangeRequest::AcknowledgeDamage
+        | ChangeRequest::ApplyPlugins
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
         | ChangeRequest::CloseClients { .. }

@@ -113,6 +113,8 @@ pub struct ControlState {
     pub pauses: Arc<SettlementPauses>,
     /// The HTTP service has the MBeans, and sets this when it starts.
     pub read_mbeans: Arc<OnceLock<ReadMbeans>>,
+    /// The HTTP service sets this when it starts.
+    pub close_http_ports: Arc<OnceLock<crate::plugins::CloseHttpPorts>>,
     pub group_progress: Arc<GroupProgress>,
     pub rates: Arc<crate::rates::LastRates>,
     pub tables: Arc<ServiceTables>,
@@ -252,6 +254,7 @@ impl ControlState {
             changes: Arc::clone(&context.changes),
             pauses: Arc::default(),
             read_mbeans: Arc::default(),
+            close_http_ports: Arc::default(),
             rates: Arc::default(),
             group_progress: Arc::default(),
             tables: Arc::default(),

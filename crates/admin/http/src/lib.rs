@@ -89,6 +89,7 @@ mod sign_on;
 mod slots;
 mod statistics;
 mod streams;
+mod switched_ports;
 mod timelines;
 mod topics;
 mod troika;

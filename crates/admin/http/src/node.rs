@@ -10,7 +10,7 @@ use config::{BrokerConfig, HttpConfig, ListenerName, ServerConfig, TlsMode};
 use control::service::ControlState;
 use rustix::process::{Resource, getrlimit};
 use server::auth::password_checker::PasswordChecker;
-use server::mailbox::{ControlAuthor, LoopEnded, TakeTopology};
+use server::mailbox::{ControlAuthor, LoopEnded, LoopView, TakeTopology, WithView};
 use server::nodes::forwarding::Forwarding;
 
 use super::activemq::JolokiaPolicy;
@@ -103,6 +103,25 @@ impl ApiNode {
 
     pub fn topology(&self) -> Result<Topology, LoopEnded> {
         self.control.handle.ask(TakeTopology)
+    }
+
+    /// Whether a messaging client at the address of this peer gets all rights without credentials.
+    pub fn is_open_to(&self, peer: &HttpPeer) -> Result<bool, LoopEnded> {
+        let address = peer.remote.ip();
+        let ask = move |view: &mut LoopView<'_>| {
+            let event_loop = &view.event_loop;
+            event_loop
+                .access
+                .is_open_to(address, event_loop.engine.topology())
+        };
+        self.control.handle.ask(WithView(ask))
+    }
+
+    /// Whether a stored user belongs to a web console, and so is no user of the messaging protocols.
+    pub fn is_of_console(&self, user: &gateway::access::User) -> Result<bool, LoopEnded> {
+        let (name, tags) = (Arc::clone(user.id()), user.tags.clone());
+        let ask = move |view: &mut LoopView<'_>| view.event_loop.access.is_of_console(&name, &tags);
+        Ok(user.backend().is_none() && self.control.handle.ask(WithView(ask))?)
     }
 
     /// Counts and logs the limit that a request has met, if any. Must be called where an error becomes a response.

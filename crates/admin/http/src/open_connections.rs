@@ -67,6 +67,12 @@ impl PortConnections {
     }
 }
 
+impl Drop for PortConnections {
+    fn drop(&mut self) {
+        self.connections.iter().for_each(|one| one.task.abort());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -51,6 +51,7 @@ use super::routes::{AnsweredBy, ApiMethod, ApiOperation, ApiRoute, ROUTES};
 use super::sessions::sharing::{self, SHARING_THREADS};
 use super::sign_on::{self, SIGN_ONS_MAX};
 use super::slots::{FairSlots, NetworkSlots};
+use super::switched_ports::{ServePort, SwitchedPorts};
 use super::{console, disabled, events, guides, members, probes, sessions, statistics};
 
 /// Threads of idle operations end after this time.
@@ -109,6 +110,7 @@ pub struct WebPages {
 /// Stops when it is dropped.
 pub struct HttpService {
     runtime: Option<Runtime>,
+    _ports: Arc<SwitchedPorts>,
 }
 
 /// What the connections share.
@@ -152,10 +154,11 @@ impl HttpService {
         tables.add(api.bodies.table("http-changes"));
         tables.add(api.lookups.table("http-lookups"));
         tables.add(api.node.events.table());
+        let mut served = Vec::new();
         {
             let _inside = runtime.enter();
             let management = probes::add(router(&api, pages), &api.node);
-            let routers = metrics::routers(&api);
+            let routers = metrics::routers(&api, context.config);
             let metrics = probes::add(routers.usual, &api.node);
             let console = activemq::ConsolePort::find(context.config, &ports);
             let activemq = activemq::router(&api, console);
@@ -181,13 +184,10 @@ impl HttpService {
                     }
                     _ => PortSite::management(management.clone(), config),
                 };
-                let listener = tokio::net::TcpListener::from_std(port.listener)?;
                 let own_max = context.config.listeners.connections_max(port.name);
-                let open = PortConnections::new(
-                    own_max
-                        .unwrap_or(usize::MAX)
-                        .min(context.http_connections_max),
-                );
+                let count_max = own_max
+                    .unwrap_or(usize::MAX)
+                    .min(context.http_connections_max);
                 let is_for_trusted = [
                     ListenerName::Metrics,
                     ListenerName::MetricsTls,
@@ -212,14 +212,37 @@ impl HttpService {
                 } else {
                     PORT_CONNECTIONS
                 };
-                let node = Arc::clone(&api.node);
-                runtime.spawn(accept(listener, port.tls, site_for, (open, limit), node));
+                let (node, tls) = (Arc::clone(&api.node), port.tls.clone());
+                let serve: ServePort = Box::new(move |listener| {
+                    let open = (PortConnections::new(count_max), limit);
+                    tokio::spawn(accept(
+                        listener,
+                        tls.clone(),
+                        site_for.clone(),
+                        open,
+                        Arc::clone(&node),
+                    ))
+                });
+                served.push((port, serve));
             }
         }
+        let ports = Arc::new(SwitchedPorts::new(runtime.handle().clone(), served));
+        ports
+            .close_only(context.disabled_listeners)
+            .map_err(io::Error::other)?;
+        // The ports own the node, which must not own them.
+        let weak = Arc::downgrade(&ports);
+        let close =
+            move |names: &[ListenerName]| weak.upgrade().map_or(Ok(()), |it| it.close_only(names));
+        api.node
+            .control
+            .close_http_ports
+            .get_or_init(|| Box::new(close));
         runtime.spawn(sample(Arc::clone(&api.node)));
         runtime.spawn(events::watch_topology(Arc::clone(&api.node)));
         Ok(HttpService {
             runtime: Some(runtime),
+            _ports: ports,
         })
     }
 }

@@ -42,6 +42,7 @@ mod output;
 mod parameters;
 mod peek;
 mod permissions;
+mod plugin_switch;
 mod plugins;
 mod policies;
 mod queues;

@@ -1,28 +1,22 @@
 //! `rabbitmq-plugins`. What RabbitMQ has as a plugin is built in, or does not exist.
 //!
-//! A built-in plugin cannot stop. Disabling makes it *implicitly* enabled, as RabbitMQ does with a plugin
-//! that another one needs. So tools that compare the explicitly enabled plugins with their list, as
-//! Ansible does, find what they have set.
+//! A plugin with a port or with bridges stops when it is disabled: see [`PluginSwitch`]. Another one
+//! becomes *implicitly* enabled, as in RabbitMQ a plugin that another one needs. So tools that compare the explicitly
+//! enabled plugins with their list, as Ansible does, find what they have set.
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::path::Path;
+use std::fs::File;
+use std::io::Write;
 
+use config::plugins::{can_stop, is_needed_by};
 use patterns::NamePattern;
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus, UsageError};
 use super::options::{Switch, SwitchKind, switch};
 use super::output::{Answer, Cell, warn};
+use super::plugin_switch::{PluginSwitch, new_list_file};
 use super::verbs::{CtlVerb, verb};
 use super::verdict::CtlVerdict;
-
-/// In the data directory: a line for each plugin that is only implicitly enabled. The server does not
-/// read it.
-const IMPLICIT_FILE: &str = "disabled_plugins";
-/// In a folder like `/etc/rabbitmq`.
-const ENABLED_FILE: &str = "enabled_plugins";
 
 const SWITCHES: [Switch; 3] = [
     switch("all", SwitchKind::Flag),
@@ -31,7 +25,7 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 35] = [
+pub(super) const BUILT_IN: [&str; 35] = [
     "rabbitmq_amqp1_0",
     "rabbitmq_auth_backend_cache",
     "rabbitmq_auth_backend_http",
@@ -161,65 +155,32 @@ fn chosen(call: &Call) -> Vec<&str> {
     }
 }
 
-/// The plugins that were disabled. Without a data directory there are none.
-fn implicit(call: &Call) -> BTreeSet<&'static str> {
-    let file = call.data_dir().map(|dir| dir.join(IMPLICIT_FILE));
-    let text = file.and_then(|file| fs::read_to_string(file).ok());
-    let is_listed = |plugin: &&str| {
-        text.iter()
-            .flat_map(|text| text.lines())
-            .any(|line| line == *plugin)
-    };
-    BUILT_IN.into_iter().filter(is_listed).collect()
-}
-
-/// `is_implicit` gets a plugin, and whether it was implicitly enabled so far.
-fn configure(call: &Call, is_implicit: impl Fn(&str, bool) -> bool) -> Result<Answer, CtlError> {
-    let before = implicit(call);
-    let plugins = BUILT_IN.into_iter();
-    let after: BTreeSet<_> = plugins
-        .filter(|plugin| is_implicit(plugin, before.contains(plugin)))
-        .collect();
-    if after != before {
-        call.require_local()?;
-    } else if call.remote().is_some() {
-        call.status()?;
-    }
-    // While an image is built, there is no data directory yet.
-    let dir = call.data_dir().filter(|dir| dir.is_dir());
-    if let Some(dir) = dir.filter(|_| after != before) {
-        store(&dir, &after).map_err(|error| {
-            let text = format!(
-                "Could not write to {}: {error}",
-                dir.join(IMPLICIT_FILE).display()
-            );
-            CtlError::new(ExitStatus::Unavailable, &text)
-        })?;
-    }
-    let mut disabled = BUILT_IN.to_vec();
-    disabled.retain(|plugin| is_implicit(plugin, false));
-    if !disabled.is_empty() {
+/// Enables these plugins with those that they need, and disables the `disabled` ones.
+fn configure(call: &Call, enabled: &[&str], disabled: &[&str]) -> Result<Answer, CtlError> {
+    let is_needed = |plugin: &str| enabled.iter().any(|it| is_needed_by(plugin, it));
+    let enabled = Vec::from_iter(BUILT_IN.into_iter().filter(|it| is_needed(it)));
+    let is_disabled = |plugin: &&str| disabled.contains(plugin) && !is_needed(plugin);
+    let disabled = Vec::from_iter(BUILT_IN.into_iter().filter(is_disabled));
+    let (before, after) = PluginSwitch::read(call)?.change(&enabled, &disabled)?;
+    let lasting = Vec::from_iter(disabled.into_iter().filter(|it| !can_stop(it)));
+    if !lasting.is_empty() {
         warn(&format!(
-            "built-in plugins keep running, and their ports stay open: {}",
-            disabled.join(", ")
+            "these plugins are part of the broker, and keep running: {}",
+            lasting.join(", ")
         ));
     }
+    let running = Vec::from_iter(BUILT_IN.into_iter().filter(|it| !after.has(it)));
+    let result = if before == after {
+        "unchanged"
+    } else {
+        "changed"
+    };
     Ok(Answer::Text(format!(
         "The following plugins have been configured:\n  {}\nApplying plugin configuration to \
-         {}...\nPlugin configuration unchanged.",
-        BUILT_IN.join("\n  "),
+         {}...\nPlugin configuration {result}.",
+        running.join("\n  "),
         call.node()
     )))
-}
-
-/// Replaces the file. It may be root's, in a directory of the server's user, so no link is followed.
-fn store(dir: &Path, plugins: &BTreeSet<&str>) -> io::Result<()> {
-    let new = dir.join(format!("{IMPLICIT_FILE}.{}", std::process::id()));
-    let mut file = File::create_new(&new)?;
-    plugins
-        .iter()
-        .try_for_each(|plugin| writeln!(file, "{plugin}"))?;
-    fs::rename(new, dir.join(IMPLICIT_FILE))
 }
 
 fn is_built_in(plugin: &str) -> bool {
@@ -238,7 +199,9 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
     let wrong = |text: String| CtlError::new(ExitStatus::Data, &text);
     let pattern = NamePattern::of_argument(call.argument(0))
         .map_err(|error| wrong(format!("The pattern is no regular expression: {error}")))?;
-    let implicit = implicit(call);
+    let state = PluginSwitch::read(call)?;
+    let stopped = state.stopped();
+    let only_running = call.options.is_set("enabled") || call.options.is_set("implicitly_enabled");
     let only_explicit =
         call.options.is_set("enabled") && !call.options.is_set("implicitly_enabled");
     let mut plugins = Vec::new();
@@ -246,7 +209,9 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
         let found = pattern
             .matches(plugin)
             .map_err(|error| wrong(format!("The pattern fails: {error}")))?;
-        if found && !(only_explicit && implicit.contains(&plugin)) {
+        let is_left_out =
+            (only_running && stopped.has(plugin)) || (only_explicit && state.is_commanded(plugin));
+        if found && !is_left_out {
             plugins.push(plugin);
         }
     }
@@ -263,8 +228,12 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
     let width = plugins.iter().map(|plugin| plugin.len()).max().unwrap_or(0);
     let version = config::RABBITMQ_VERSION;
     let lines = plugins.iter().map(|plugin| {
-        let mark = if implicit.contains(plugin) { 'e' } else { 'E' };
-        format!("\n[{mark}*] {plugin:<width$} {version}")
+        let mark = match (stopped.has(plugin), state.is_commanded(plugin)) {
+            (true, _) => "  ",
+            (false, true) => "e*",
+            (false, false) => "E*",
+        };
+        format!("\n[{mark}] {plugin:<width$} {version}")
     });
     let lines: String = lines.collect();
     Ok(Answer::Text(format!(
@@ -277,16 +246,18 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
 fn is_enabled(call: &Call) -> Result<Answer, CtlError> {
     call.status()?;
     let node = call.node();
+    let stopped = PluginSwitch::read(call)?.stopped();
+    let running = Vec::from_iter(BUILT_IN.into_iter().filter(|it| !stopped.has(it)));
     let missing = call.options.arguments.iter();
     let missing: Vec<_> = missing
-        .filter(|plugin| !is_built_in(plugin))
+        .filter(|plugin| !running.contains(&plugin.as_str()))
         .cloned()
         .collect();
     if !missing.is_empty() {
         let text = format!(
             "{} not enabled on node {node}. Enabled plugins and dependencies: {}",
             capitalized(&named(&missing)),
-            BUILT_IN.join(", ")
+            running.join(", ")
         );
         return Err(CtlError::new(ExitStatus::Unavailable, &text));
     }
@@ -344,11 +315,9 @@ fn ask_for_dialect(call: &Call, plugins: &[&str]) {
     if !has("_stomp") && !has("_mqtt") {
         return;
     }
-    // The container image names the folder. A file that is there is the operator's.
-    let folder = std::env::var_os("TROIKA__RABBITMQ__FILE");
-    if let Some(Ok(mut file)) = folder.map(|it| File::create_new(Path::new(&it).join(ENABLED_FILE)))
-    {
-        // The server looks only at whether it exists, and names MQTT or streams.
+    // A file that is there is the operator's.
+    if let Some(Ok(mut file)) = new_list_file().map(File::create_new) {
+        // The settings of MQTT and streams change if it names them.
         let listed = BUILT_IN
             .into_iter()
             .filter(|it| has("_mqtt") || !it.ends_with("_mqtt"))
@@ -372,7 +341,7 @@ fn enable(call: &Call) -> Result<Answer, CtlError> {
     let enabled = available(call)?;
     warn_of_closed_ports(call, &enabled);
     ask_for_dialect(call, &enabled);
-    configure(call, |plugin, was| was && !enabled.contains(&plugin))
+    configure(call, &enabled, &[])
 }
 
 fn disable(call: &Call) -> Result<Answer, CtlError> {
@@ -380,11 +349,11 @@ fn disable(call: &Call) -> Result<Answer, CtlError> {
     for plugin in disabled.iter().filter(|plugin| !is_built_in(plugin)) {
         warn(&format!("Troika has no {plugin}"));
     }
-    configure(call, |plugin, was| was || disabled.contains(&plugin))
+    configure(call, &[], &disabled)
 }
 
 fn set(call: &Call) -> Result<Answer, CtlError> {
     let enabled = available(call)?;
     ask_for_dialect(call, &enabled);
-    configure(call, |plugin, _| !enabled.contains(&plugin))
+    configure(call, &enabled, &BUILT_IN)
 }

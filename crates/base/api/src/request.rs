@@ -361,6 +361,8 @@ pub enum ChangeRequest {
     /// Accepts no more connections until the next start.
     SuspendListeners,
     ResumeListeners,
+    /// Reads this node's lists of RabbitMQ's plugins again, and closes or opens their ports.
+    ApplyPlugins,
     /// Closes the connections of all clients that have dialled this node, also those that it relays.
     CloseClients {
         /// For the clients and the log.

@@ -16,8 +16,8 @@ section! {
         path_prefix: UrlPath = UrlPath(String::new());
         /// The metrics for Prometheus are at this path.
         metrics_path: UrlPath = UrlPath("/metrics".into());
-        /// Only a user with the tag `monitoring` or `administrator` can read the metrics.
-        metrics_login: bool;
+        /// With `true`, all metrics need a user with the tag `monitoring` or `administrator`. With `false`, none does.
+        metrics_login: Option<bool>, unset("[only names need one](metrics.md#who-may-read-them)");
         /// A user with the tag `activemq-only` may use ActiveMQ's HTTP API, even without a tag for the console.
         activemq_only_users: bool = true;
         /// At ActiveMQ's HTTP API, a request without credentials counts as one of the default user `admin`, as long as

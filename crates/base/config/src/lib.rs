@@ -28,12 +28,14 @@ mod jolokia;
 mod keys;
 mod limits;
 mod listeners;
+mod login_demand;
 pub mod logins;
 mod mistake;
 mod other_data;
 pub mod password;
 mod password_rule;
 pub mod plain_acl;
+pub mod plugins;
 pub mod private_file;
 mod rabbitmq_node;
 mod rabbitmq_plugins;
@@ -199,6 +201,10 @@ pub struct ForeignSettings {
     bound: Vec<ListenerName>,
     /// See [`TranslatedSettings::store_folders`].
     store_folders: Vec<(&'static str, PathBuf)>,
+    /// Empty unless the server is in place of RabbitMQ, and has a list of plugins.
+    plugin_list: plugins::PluginList,
+    /// See [`ServerConfig::console_users_of_image`].
+    console_users: Vec<String>,
     /// See [`ServerConfig::checks_relaxed_by_file`].
     relaxed_checks: Vec<&'static str>,
     /// The image chooses the ports and the data directory by itself.
@@ -247,7 +253,8 @@ section! {
         /// [fast to check and to guess](../operate/passwords.md#choose-the-hash).
         #[serde(skip_serializing_if = "password::PasswordHashing::is_default")]
         password_hashing: password::PasswordHashing, since(5);
-        /// OpenWire, STOMP, AMQP 1.0 and MQTT clients from all networks need no credentials.
+        /// OpenWire, STOMP, AMQP 1.0 and MQTT clients from all networks need no credentials. A written `false`
+        /// [demands logins](../operate/access.md#demand-logins) in all protocols.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         activemq_anonymous: bool, since(3);
         /// Clients without credentials belong to this group of `activemq.authorization`.
@@ -344,6 +351,7 @@ impl ForeignSettings {
         found.fill(table);
         self.keys.extend(found.keys);
         self.bound.extend(found.bound);
+        self.console_users.extend(found.console_users);
         self.store_folders.extend(found.store_folders);
         self.rabbitmq_file = self.rabbitmq_file.take().or(found.rabbitmq_file);
         let settings = found.settings.into_iter();
@@ -500,6 +508,10 @@ impl ServerConfig {
         let source = source.or(node.map(|_| "rabbitmq-server".into()));
         let is_like_rabbitmq = source.is_some();
         let plugins = foreign::rabbitmq::EnabledPlugins::of(conf.as_deref(), &environment);
+        if is_like_rabbitmq && plugins.is_listed() {
+            let (listed, own_ports) = (plugins.clone(), own_ports.clone());
+            foreign.plugin_list = plugins::PluginList { listed, own_ports };
+        }
         let translation = match source {
             Some(place) => translation.with_rabbitmq_plugins(&table, &place),
             None => translation,

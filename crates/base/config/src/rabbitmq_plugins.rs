@@ -7,6 +7,7 @@ use toml::{Table, Value};
 use super::foreign::rabbitmq::EnabledPlugins;
 use super::foreign::{TranslatedSettings, activemq, rocketmq};
 use super::keys::is_set;
+use super::plugins::DisabledPlugins;
 use super::{ListenerName, ServerConfig};
 
 /// Variables for RabbitMQ's server. Applications on the same machine have others that begin alike.
@@ -114,18 +115,20 @@ impl TranslatedSettings {
         source_among_brokers(path).is_some()
     }
 
-    /// Whether RabbitMQ's files list their plugins, and that for Prometheus is not among them.
-    pub fn lacks_metrics(path: &Path, variables: &[(String, String)]) -> bool {
-        let plugins = EnabledPlugins::of(Some(path), variables);
-        plugins.is_listed() && !plugins.has("prometheus")
-    }
-
     /// Adds what a server would imply for STOMP, MQTT and its ports, if these settings are from RabbitMQ's files.
     pub fn with_plugins_of(self, path: &Path) -> TranslatedSettings {
         let Some(place) = source_among_brokers(path) else {
             return self;
         };
         let mut all = self.with_rabbitmq_plugins(&Table::new(), &place);
+        // A printed configuration has no list of plugins.
+        let listed = EnabledPlugins::of(Some(path), &[]);
+        for name in DisabledPlugins::of(&listed, &[], &[]).listeners {
+            all.set(name.spec().key, false.into(), &place);
+        }
+        if listed.asks_for_metrics() && all.get("http.metrics_login").is_none() {
+            all.set("http.metrics_login", false.into(), &place);
+        }
         let needs_tls = all.get("listeners.tls_required").and_then(Value::as_array);
         let is_amqp_off = needs_tls.is_some_and(|names| names.contains(&"amqp".into()));
         let fixed = (!is_amqp_off).then_some(ListenerName::Amqp);
@@ -152,7 +155,7 @@ impl TranslatedSettings {
                 "access.anonymous_networks",
                 "access.activemq_anonymous",
             ];
-            if !keys.iter().any(|key| is_set(own, key)) {
+            if !keys.iter().any(|key| is_set(own, key)) && !self.refuses_anonymous_login {
                 implied.extend(login.map(|key| (key, GUEST.into())));
             }
         }

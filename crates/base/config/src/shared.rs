@@ -141,7 +141,7 @@ impl ServerConfig {
             }
             values.extend(without_defaults(&self.rocketmq).map(|it| json!({ "rocketmq": it })));
             if !trust.is_empty() {
-                values.push(json!({ "trust": self.trust() }));
+                values.push(json!({ "trust": self.trust_without_demand() }));
             }
             if !self.bridges.is_default() {
                 values.push(json!({ "bridges": self.bridges }));

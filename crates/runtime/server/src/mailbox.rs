@@ -63,7 +63,7 @@ pub trait LoopQuery: Send + 'static {
 }
 
 /// A short function of the event loop, in any role.
-pub(crate) struct WithView<F>(pub F);
+pub struct WithView<F>(pub F);
 
 impl<T, F> LoopQuery for WithView<F>
 where

@@ -22,6 +22,7 @@ use crate::logs::audit::RecentChanges;
 use crate::logs::server_log::ServerLog;
 use crate::mailbox::ControlHandle;
 use crate::net::grpc_clients::GrpcTranslation;
+use crate::net::listeners::{ClosedPort, ReservedPort};
 use crate::net::tls::ServerTls;
 use crate::net::websocket::WebSocketBinding;
 pub use crate::nodes::cluster_node::MeetBrokers;
@@ -88,6 +89,8 @@ pub struct ServiceContext<'a> {
     /// The addresses of all listeners.
     pub addresses: &'a [(ListenerName, SocketAddr)],
     pub http_ports: Vec<HttpPort>,
+    /// These stay closed, because their plugins are disabled.
+    pub disabled_listeners: &'a [ListenerName],
     pub handle: ControlHandle,
     /// `None` on a single node.
     pub forwarding: Option<Arc<Forwarding>>,
@@ -101,12 +104,41 @@ pub struct ServiceContext<'a> {
     pub http_connections_max: usize,
 }
 
-/// A port that listens already, and does not block.
+/// A port for HTTP, which may be closed and opened again.
 pub struct HttpPort {
     pub name: ListenerName,
-    pub listener: TcpListener,
+    port: ClosedPort,
+    /// Set if the port listens before its service has started.
+    early: Option<TcpListener>,
     /// Set if all connections use TLS.
     pub tls: Option<Arc<ServerTls>>,
+}
+
+impl HttpPort {
+    pub(crate) fn new(port: ReservedPort, tls: Option<Arc<ServerTls>>) -> HttpPort {
+        HttpPort {
+            name: port.name,
+            port: port.into(),
+            early: None,
+            tls,
+        }
+    }
+
+    pub fn number(&self) -> u16 {
+        self.port.at.port()
+    }
+
+    pub(crate) fn listen_early(&mut self) -> Result<(), ServerError> {
+        self.early = Some(self.port.listen_alone()?);
+        Ok(())
+    }
+
+    /// The socket does not block. An earlier one must have been dropped.
+    pub fn listen(&mut self) -> Result<TcpListener, ServerError> {
+        self.early
+            .take()
+            .map_or_else(|| self.port.listen_alone(), Ok)
+    }
 }
 
 impl ServerParts {

@@ -26,8 +26,6 @@ const LOCAL_GUEST: &str = "guest logs in from this machine only, as with RabbitM
     as RabbitMQ's image does, set TROIKA_TRUST, and for its WebSockets also listeners.web_origins";
 const COOKIE: &str = "a new cluster waits for all its nodes; they need the same RABBITMQ_ERLANG_COOKIE or \
     .erlang.cookie, and a short one needs TROIKA_TRUST";
-const OPEN_METRICS: &str = "port 15692 shows the names of queues without a login, although rabbitmq_prometheus is not \
-    enabled; set http.metrics_login, or keep other machines from that port";
 const LOCAL_ADMIN: &str = "the user admin has the password admin, and so logs in from this machine only; change the \
     password, or set loopback_users.admin = false";
 
@@ -67,9 +65,6 @@ pub(super) fn check(
     }
     if verdict.starts() && TranslatedSettings::is_of_rabbitmq(source) {
         check_logins(config, imported.as_ref(), verdict);
-        if TranslatedSettings::lacks_metrics(source, &variables(source)) {
-            verdict.add_condition(OPEN_METRICS);
-        }
     }
 }
 

@@ -235,10 +235,10 @@ fn a_port_that_rabbitmq_leaves_closed_is_free_for_another_listener() {
 }
 
 #[test]
-fn a_short_consumer_timeout_and_unasked_metrics_are_named() {
+fn a_short_consumer_timeout_is_named() {
     let short = ("rabbitmq.conf", "consumer_timeout = 5000");
     check(&[short], [0, 4], &["only consumers of quorum queues"]);
     let long = ("rabbitmq.conf", "consumer_timeout = 3600000");
     let plugins = ("enabled_plugins", "[rabbitmq_management].");
-    check(&[long, plugins], [0, 0], &["port 15692 shows the names"]);
+    check(&[long, plugins], [0, 0], &["it works as it is"]);
 }

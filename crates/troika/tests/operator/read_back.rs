@@ -230,6 +230,7 @@ fn a_disabled_plugin_is_implicitly_enabled() {
     let answer = |words: &str| answer_of(dir.path(), &format!("rabbitmq-plugins -q {words}"));
     let succeeds = |words: &str| !answer(words).last().unwrap().starts_with("exit");
     // As while an image is built.
+    assert!(!succeeds("disable --offline rabbitmq_mqtt"));
     assert!(succeeds("disable --offline rabbitmq_sharding") && succeeds("enable --offline --all"));
     let (_server, _) = http::start(dir.path());
     let disabled = answer("disable --online rabbitmq_management_agent");

@@ -11,7 +11,8 @@ spec:
   endpoints:
     - port: metrics
       path: {{ dig "http" "metrics_path" "/metrics" $.Values.settings | quote }}
-      {{- if or .existingSecret (dig "http" "metrics_login" false $.Values.settings) }}
+      {{- $hasNames := dig "http" "metrics_per_object" false $.Values.settings }}
+      {{- if or .existingSecret (dig "http" "metrics_login" $hasNames $.Values.settings) }}
       {{- $secret := .existingSecret | default (include "troika.authSecret" $) }}
       basicAuth:
         username: {name: {{ $secret | quote }}, key: user}

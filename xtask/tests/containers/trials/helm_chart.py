@@ -79,7 +79,9 @@ def check_jobs(objects):
 def check_metrics_login():
     """Prometheus gets a login exactly if it needs one, from keys that the secret has."""
     login = "settings.http.metrics_login=true"
-    for values, secret in ("", None), (login, "mq-troika"), (f"{login},serviceMonitor.existingSecret=own", "own"):
+    names = "settings.http.metrics_per_object=true"
+    for values, secret in [("", None), (login, "mq-troika"), (f"{login},serviceMonitor.existingSecret=own", "own"),
+                           (names, "mq-troika"), (f"{names},settings.http.metrics_login=false", None)]:
         objects = render("--set", f"serviceMonitor.enabled=true,{values}".rstrip(","))
         [endpoint] = objects["ServiceMonitor", "mq-troika"]["spec"]["endpoints"]
         keys = {"username": {"name": secret, "key": "user"}, "password": {"name": secret, "key": "password"}}

@@ -87,6 +87,7 @@ pub(crate) fn change(
         change,
     };
     bridge.check_migration_rights()?;
+    bridge.check_plugin()?;
     match &change.action {
         BridgeAction::Set(value) => return bridge.set(&value.0),
         BridgeAction::Delete | BridgeAction::ForceDelete => {
@@ -192,6 +193,30 @@ impl<'a> NamedBridge<'a> {
             return Err(ControlError::Forbidden(text.to_owned()));
         }
         Ok(())
+    }
+
+    /// A migration is no function of a plugin.
+    fn check_plugin(&self) -> Result<(), ControlError> {
+        let is_migration = match &self.change.action {
+            BridgeAction::Set(it) => {
+                migration::has_record(&it.0)
+                    || bridge::shovel::intake_of(&it.0, &self.change.vhost).is_some()
+            }
+            BridgeAction::Resume => false,
+            BridgeAction::Delete
+            | BridgeAction::ForceDelete
+            | BridgeAction::Pause
+            | BridgeAction::Restart(_)
+            | BridgeAction::Skip => return Ok(()),
+        };
+        let is_shovel = self.shovel().is_some() || self.change.action != BridgeAction::Resume;
+        let kind = self.change.kind.or(is_shovel.then_some(BridgeKind::Shovel));
+        if is_migration || self.shovel().is_some_and(migration::is_part) {
+            return Ok(());
+        }
+        kind.map_or(Ok(()), |kind| {
+            crate::plugins::check_bridge(self.handle, kind)
+        })
     }
 
     fn parting_warning(&self) -> Result<Option<String>, ControlError> {

@@ -111,6 +111,7 @@ impl RequestPlace {
             ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::AcknowledgeDamage
+            | ChangeRequest::ApplyPlugins
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
             | ChangeRequest::CloseClients { .. }

@@ -36,7 +36,7 @@ impl ConsolePort {
         let find = |name| {
             let port = ports.iter().find(|port| port.name == name)?;
             let scheme = port.tls.as_ref().map_or("http", |_| "https");
-            let port = port.listener.local_addr().ok()?.port();
+            let port = port.number();
             Some(ConsolePort::Other { scheme, port })
         };
         find(ListenerName::Management).or_else(|| find(ListenerName::ManagementTls))

@@ -87,6 +87,8 @@ struct ActivemqUser {
     full_vhost: Option<NamespaceId>,
     /// Why the user cannot send now: see [`lasting_block`].
     block: Option<(Limit, String)>,
+    /// It belongs to a web console, and the broker's clients need a login.
+    is_only_of_console: bool,
 }
 
 /// Must be called within the runtime that serves the requests.
@@ -130,7 +132,7 @@ impl ActivemqUser {
     fn into_client(mut self) -> Option<ActivemqUser> {
         let identity = &mut self.login.identity;
         if !identity.has_tag(HTTP_ONLY_TAG) {
-            return Some(self);
+            return (!self.is_only_of_console).then_some(self);
         }
         let tags = identity.tags.iter().filter(|tag| ***tag != *ADMINISTRATOR);
         identity.tags = tags.cloned().collect();
@@ -197,7 +199,10 @@ impl ActivemqSite {
                 topology.is_full(own).then_some(own)
             };
             let block = lasting_block(&topology, full_vhost, &login);
+            let is_only_of_console =
+                node.is_of_console(&login.identity)? && !node.is_open_to(&peer)?;
             Ok(ActivemqUser {
+                is_only_of_console,
                 node,
                 login,
                 peer,

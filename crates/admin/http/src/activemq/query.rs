@@ -79,6 +79,7 @@ fn operator(node: Arc<ApiNode>) -> Result<ActivemqUser, JmxFailure> {
     let topology = node.control.handle.ask(server::mailbox::TakeTopology)?;
     let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     Ok(ActivemqUser {
+        is_only_of_console: false,
         memory: node.memory.of_request(login.identity.id(), &topology),
         node,
         login,

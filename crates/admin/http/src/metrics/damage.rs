@@ -2,6 +2,7 @@
 
 use control::damage::TakeDamageReport;
 
+use super::MetricsView;
 use super::reading::Scrape;
 use super::text::{MetricKind, MetricsText, ScrapeResult};
 
@@ -17,6 +18,10 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
     )?;
     let help = "Damaged messages that this node has set aside since the last acknowledgement";
     out.begin((OWN, "damaged_messages"), MetricKind::Gauge, help);
+    if scrape.view == MetricsView::Totals && !report.queues.is_empty() {
+        let counts = report.queues.iter().map(|queue| queue.messages as f64);
+        return out.sample(&[], counts.sum());
+    }
     for queue in &report.queues {
         let labels = [("vhost", &*queue.vhost), ("queue", &*queue.name)];
         out.sample(&labels, queue.messages as f64)?;

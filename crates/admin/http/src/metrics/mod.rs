@@ -1,4 +1,5 @@
-//! Metrics for Prometheus, on a port of their own. They need credentials only with `http.metrics_login`.
+//! Metrics for Prometheus, on a port of their own. Where clients need a login, only the totals are open,
+//! unless the operator has asked for an open exporter.
 //!
 //! - `/metrics`, `/metrics/per-object`, `/metrics/detailed`, `/metrics/memory-breakdown`: those of
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
@@ -45,11 +46,12 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::header::{CONTENT_TYPE, WARNING};
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, WARNING};
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri};
 use axum::routing::get;
 use axum::{Extension, Router};
 use broker::limits_met::RefusalReason;
+use config::{ListenerName, ServerConfig};
 use hyper::body::Frame;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::runtime::Handle;
@@ -89,6 +91,17 @@ struct Metrics {
     api: Arc<Api>,
     slots: NetworkSlots,
     rates: RocketmqRates,
+    /// See [`ServerConfig::is_open_exporter`].
+    is_open: bool,
+    is_rocketmq_open: bool,
+}
+
+/// What a request may read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MetricsView {
+    Totals,
+    /// Also the names of queues, topics, groups, virtual hosts and clients.
+    Names,
 }
 
 /// Pieces of text, or why there are no more.
@@ -102,18 +115,21 @@ pub(super) struct MetricsRouters {
 
 type ChoosePage = fn(&Uri) -> Result<Option<MetricsPage>, RefusalReason>;
 
-pub(super) fn routers(api: &Arc<Api>) -> MetricsRouters {
+pub(super) fn routers(api: &Arc<Api>, config: &ServerConfig) -> MetricsRouters {
     let metrics = Arc::new(Metrics {
         api: Arc::clone(api),
         slots: NetworkSlots::new(SCRAPES_MAX),
         rates: RocketmqRates::default(),
+        is_open: config.is_open_exporter(ListenerName::Metrics),
+        is_rocketmq_open: config.is_open_exporter(ListenerName::RocketmqMetrics),
     });
-    let route = |choose: ChoosePage| {
+    let route = |choose: ChoosePage, port: ListenerName| {
         let metrics = Arc::clone(&metrics);
         get(
             move |Extension(peer): Extension<HttpPeer>, uri: Uri, headers: HeaderMap| async move {
-                match metrics.admit(headers, peer).await {
-                    Ok(()) => metrics.answer(peer, choose(&uri)).await,
+                // Nobody compiles the pattern of a query before the login.
+                match metrics.admit(port, &uri, headers, peer).await {
+                    Ok(view) => metrics.answer(peer, choose(&uri), view).await,
                     Err(error) => error.into_reply().into_response(),
                 }
             },
@@ -122,12 +138,18 @@ pub(super) fn routers(api: &Arc<Api>) -> MetricsRouters {
     let unknown = async || text_response(StatusCode::NOT_FOUND, "Unknown Registry");
     MetricsRouters {
         usual: Router::new()
-            .route("/metrics", route(MetricsPage::of))
-            .route("/metrics/{page}", route(MetricsPage::of))
+            .route("/metrics", route(MetricsPage::of, ListenerName::Metrics))
+            .route(
+                "/metrics/{page}",
+                route(MetricsPage::of, ListenerName::Metrics),
+            )
             .fallback(unknown),
         rocketmq_broker: Router::new()
             .route("/-/healthy", get("The exporter is healthy.\n"))
-            .fallback(route(|_| Ok(Some(MetricsPage::RocketmqBroker)))),
+            .fallback(route(
+                |_| Ok(Some(MetricsPage::RocketmqBroker)),
+                ListenerName::RocketmqMetrics,
+            )),
     }
 }
 
@@ -164,10 +186,44 @@ impl MetricsPage {
 }
 
 impl Metrics {
-    async fn admit(&self, headers: HeaderMap, peer: HttpPeer) -> Result<(), ApiError> {
-        if !self.api.node.http.metrics_login {
-            return Ok(());
+    async fn admit(
+        &self,
+        port: ListenerName,
+        uri: &Uri,
+        headers: HeaderMap,
+        peer: HttpPeer,
+    ) -> Result<MetricsView, ApiError> {
+        let (http, is_usual) = (&self.api.node.http, port == ListenerName::Metrics);
+        let is_open = if is_usual {
+            self.is_open
+        } else {
+            self.is_rocketmq_open
+        };
+        if is_open {
+            return Ok(MetricsView::Names);
         }
+        if http.metrics_login == Some(true) {
+            return self.log_in(headers, peer).await;
+        }
+        let node = Arc::clone(&self.api.node);
+        if spawn_blocking(move || node.is_open_to(&peer))
+            .await
+            .map_err(failed)??
+        {
+            return Ok(MetricsView::Names);
+        }
+        let has_totals =
+            is_usual && ["/metrics", "/metrics/memory-breakdown"].contains(&uri.path());
+        if has_totals && !headers.contains_key(AUTHORIZATION) {
+            return Ok(MetricsView::Totals);
+        }
+        match self.log_in(headers, peer).await {
+            Err(_) if has_totals && !http.metrics_per_object => Ok(MetricsView::Totals),
+            admitted => admitted,
+        }
+    }
+
+    async fn log_in(&self, headers: HeaderMap, peer: HttpPeer) -> Result<MetricsView, ApiError> {
         let login = self.api.new_login(&headers, &peer).await;
         let node = Arc::clone(&self.api.node);
         let admit = move || {
@@ -175,7 +231,8 @@ impl Metrics {
             let user = node
                 .logins
                 .authenticate(&login, &headers, &topology, &peer)?;
-            user.check(Permitted::Monitoring, &topology, None)
+            let permitted = user.check(Permitted::Monitoring, &topology, None);
+            permitted.map(|()| MetricsView::Names)
         };
         spawn_blocking(admit).await.map_err(failed)?
     }
@@ -184,11 +241,11 @@ impl Metrics {
         self: &Arc<Metrics>,
         peer: HttpPeer,
         page: Result<Option<MetricsPage>, RefusalReason>,
+        view: MetricsView,
     ) -> Response<Body> {
+        let has_objects = self.api.node.http.metrics_per_object && view == MetricsView::Names;
         let page = match page {
-            Ok(Some(MetricsPage::Aggregated)) if self.api.node.http.metrics_per_object => {
-                MetricsPage::PerObject
-            }
+            Ok(Some(MetricsPage::Aggregated)) if has_objects => MetricsPage::PerObject,
             Ok(Some(page)) => page,
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "Unknown Registry"),
             Err(reason) => {
@@ -205,7 +262,7 @@ impl Metrics {
         let slot = self.slots.acquire(peer.remote.ip()).await;
         let (sender, mut pieces) = mpsc::channel(1);
         let metrics = Arc::clone(self);
-        spawn_blocking(move || metrics.scrape(&page, &sender, slot));
+        spawn_blocking(move || metrics.scrape(&page, view, &sender, slot));
         match pieces.recv().await {
             Some(Ok(first)) => {
                 let first = Some(first);
@@ -228,6 +285,7 @@ impl Metrics {
     fn scrape(
         &self,
         page: &MetricsPage,
+        view: MetricsView,
         pieces: &mpsc::Sender<MetricsPiece>,
         _: [OwnedSemaphorePermit; 2],
     ) {
@@ -241,14 +299,22 @@ impl Metrics {
             }
         };
         let send_text = &mut |text: String| send(Ok(text.into()));
-        if self.write(page, &mut MetricsText::new(send_text)).is_err() {
+        if self
+            .write(page, view, &mut MetricsText::new(send_text))
+            .is_err()
+        {
             // Without it, a part would look like the whole. Fails if the client has gone.
             let _ = send(Err(ScrapeAborted));
         }
     }
 
-    fn write(&self, page: &MetricsPage, out: &mut MetricsText<'_>) -> ScrapeResult {
-        let scrape = &Scrape::begin(&self.api.node)?;
+    fn write(
+        &self,
+        page: &MetricsPage,
+        view: MetricsView,
+        out: &mut MetricsText<'_>,
+    ) -> ScrapeResult {
+        let scrape = &Scrape::begin(&self.api.node, view)?;
         match page {
             MetricsPage::Aggregated if !scrape.serves => {
                 rabbitmq::of_node("aggregated", scrape, out)

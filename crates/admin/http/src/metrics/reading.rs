@@ -19,6 +19,7 @@ use server::mailbox::{InAnyRole, LoopEnded, TakeTopology};
 use server::system::alarm::AlarmLimits;
 use server::system::usage::ResourceUsage;
 
+use super::MetricsView;
 use super::selection::MetricSelection;
 use crate::node::ApiNode;
 
@@ -30,6 +31,7 @@ pub(super) struct Scrape<'a> {
     pub cluster: Option<ClusterStatus>,
     /// If not, the node reports only about itself.
     pub serves: bool,
+    pub view: MetricsView,
 }
 
 pub(super) struct NodeReading {
@@ -65,10 +67,11 @@ pub(super) struct ConnectionTotals {
 }
 
 impl<'a> Scrape<'a> {
-    pub fn begin(node: &'a ApiNode) -> Result<Scrape<'a>, LoopEnded> {
+    pub fn begin(node: &'a ApiNode, view: MetricsView) -> Result<Scrape<'a>, LoopEnded> {
         let handle = &node.control.handle;
         Ok(Scrape {
             node,
+            view,
             serves: handle.role().serves(),
             topology: handle.ask(InAnyRole(TakeTopology))?,
             overview: handle.ask(InAnyRole(TakeOverview))?,

@@ -42,6 +42,8 @@ pub struct TranslatedSettings {
     pub(crate) settings: Vec<(&'static str, Value, String)>,
     /// Entries of `[[users]]`.
     pub(crate) users: Vec<Table>,
+    /// The users among them who may use only the HTTP APIs, although no tag says so.
+    pub(crate) console_users: Vec<String>,
     /// Entries of `[[vhosts]]`.
     pub(crate) vhosts: Vec<Table>,
     /// The file restricts these listeners to an address that no setting has. Trust does not open them.
@@ -52,6 +54,8 @@ pub struct TranslatedSettings {
     pub(crate) node_variables: Vec<(String, String)>,
     /// The first of RabbitMQ's files that was read.
     pub(crate) rabbitmq_file: Option<PathBuf>,
+    /// RabbitMQ's `anonymous_login_user` is `none`.
+    pub(crate) refuses_anonymous_login: bool,
     /// The store that an `activemq.xml` names.
     pub(crate) activemq_store: Option<activemq::XmlStore>,
     pub keys: Vec<TranslatedKey>,

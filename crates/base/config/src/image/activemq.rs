@@ -80,6 +80,8 @@ struct ImageAccount {
     password: String,
     tags: BTreeSet<String>,
     is_console: bool,
+    /// The image also gives it to the broker.
+    is_client: bool,
     is_local: bool,
 }
 
@@ -189,6 +191,7 @@ impl<'a> ActivemqVariables<'a> {
             let why = "another variable gives this user another password, and a user has only one";
             return self.note(variable, Omitted(why.into()));
         }
+        account.is_client |= role != ADMINISTRATOR || variable == "ACTIVEMQ_ADMIN_PASSWORD";
         if let AccountRole::Console(tag, _) = role {
             account.is_console = true;
             account.tags.insert(tag.into());
@@ -274,7 +277,11 @@ impl<'a> ActivemqVariables<'a> {
     }
 
     fn finish(mut self) -> TranslatedSettings {
+        let needs_login = self.found.get(LOGIN_KEY).is_some();
         for (name, mut account) in self.accounts {
+            if needs_login && !account.is_client {
+                self.found.console_users.push(name.clone());
+            }
             if !account.is_console {
                 account.tags.insert(ACTIVEMQ_ONLY_TAG.into());
             }

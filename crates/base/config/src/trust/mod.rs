@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use settings::list;
 use toml::{Table, Value};
 
+use crate::login_demand::WrittenAccess;
 use crate::{ListenerName, ServerConfig};
 pub use network::TrustedNetwork;
 
@@ -79,6 +80,7 @@ pub struct TrustSources {
     pub(crate) is_like_rabbitmq: bool,
     /// The only users are those of the variables of an ActiveMQ image, whose clients need no login.
     pub(crate) has_only_console_users: bool,
+    pub(crate) written_access: WrittenAccess,
     /// `rocketmq.allowed_brokers` is written, and no default.
     has_allowed_brokers: bool,
     /// The users whom the operator has written into `[[users]]` with `loopback_only`.
@@ -170,6 +172,7 @@ impl TrustSources {
         let names = local.filter_map(|user| user.get("name")?.as_str());
         TrustSources {
             has_allowed_brokers: crate::keys::is_set(table, "rocketmq.allowed_brokers"),
+            written_access: WrittenAccess::of(table),
             local_users: names.map(String::from).collect(),
             ..TrustSources::default()
         }
@@ -207,6 +210,19 @@ impl ServerConfig {
 
     /// What `access.trust` means beside the other settings.
     pub fn trust(&self) -> Trust {
+        let mut trust = self.trust_without_demand();
+        if self.demands_logins() {
+            trust.admits_anonymous = false;
+            trust.admits_brokers &= self.rocketmq.name_server_only;
+            trust
+                .built_in_users
+                .retain(|it| !self.ends_default_user(it));
+        }
+        trust
+    }
+
+    /// As the members of a cluster compare it: before [`ServerConfig::demands_logins`] applies.
+    pub(crate) fn trust_without_demand(&self) -> Trust {
         let (access, sources) = (&self.access, &self.trust_sources);
         // `mqproxy` only passes clients on, and the brokers decide about them.
         if self.is_separate_proxy() {

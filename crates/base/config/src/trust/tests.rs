@@ -41,11 +41,7 @@ fn own_settings_win() {
         ("", "anonymous brokers bridges guest admin", PORTS),
         ("[[users]]\nname = 'a'\npassword = 'b'", "bridges", PORTS),
         ("access.default_users = false", "bridges", PORTS),
-        (
-            "access.anonymous_networks = []",
-            "bridges guest admin",
-            PORTS,
-        ),
+        ("access.anonymous_networks = []", "bridges", PORTS),
         (
             "access.anonymous_networks = '::1'",
             "brokers bridges guest admin",

@@ -295,6 +295,7 @@ impl Server {
         access.uninvited_protocols = config.uninvited_protocols();
         access.invites_foreign_pages = config.listeners.anonymous_pages;
         access.grpc_needs_credentials = config.grpc_needs_credentials();
+        access.console_users = config.console_users_of_image().to_vec();
         let mut entropy = Entropy::new()?;
         let draw = move || entropy.draw();
         let mut event_loop =
@@ -341,6 +342,9 @@ impl Server {
         reactor.replication = replication;
         reactor.admit_workers();
         reactor.restore(operated);
+        let disabled = config.disabled_plugins()?;
+        report::disabled_plugins(&disabled);
+        reactor.disable_listeners(disabled.listeners.clone());
         let is_single = config.cluster.is_none();
         if is_single {
             reactor.begin_first_lead()?;
@@ -349,21 +353,25 @@ impl Server {
                 report::users(reactor.topology(), &remote_logins);
             }
         }
-        report::listening(config, &addresses);
+        let is_served = |(name, _): &(ListenerName, SocketAddr)| !disabled.listeners.contains(name);
+        report::listening(
+            config,
+            &Vec::from_iter(addresses.iter().copied().filter(is_served)),
+        );
         let http_ports = http_ports.into_iter().filter_map(|port| {
-            let (name, is_usual) = (port.name, port.rules.is_usual);
-            let tls = port.rules.tls.map(|_| Arc::clone(tls.at(name)));
-            match port.listen_alone() {
+            let is_usual = port.rules.is_usual;
+            let tls = port.rules.tls.map(|_| Arc::clone(tls.at(port.name)));
+            let mut port = HttpPort::new(port, tls);
+            if disabled.listeners.contains(&port.name) {
+                return Some(Ok(port));
+            }
+            match port.listen_early() {
                 // Two servers that start together can both reserve it.
                 Err(error) if is_usual => {
                     crate::net::listeners::report_skipped(&error);
                     None
                 }
-                listening => Some(listening.map(|listener| HttpPort {
-                    name,
-                    listener,
-                    tls,
-                })),
+                listening => Some(listening.map(|()| port)),
             }
         });
         let http_ports = http_ports.collect::<Result<_, ServerError>>()?;
@@ -371,6 +379,7 @@ impl Server {
             config,
             addresses: &addresses,
             http_ports,
+            disabled_listeners: &disabled.listeners,
             handle: control,
             forwarding,
             log,
@@ -398,7 +407,9 @@ impl Server {
     /// The addresses of each listener, in the order of the configuration.
     pub fn addresses(&self) -> impl Iterator<Item = (ListenerName, SocketAddr)> + '_ {
         let all = self.addresses.iter().copied();
-        all.filter(|(_, at)| !self.reactor.has_skipped(at.port()))
+        all.filter(|(name, at)| {
+            !self.reactor.has_skipped(at.port()) && !self.reactor.has_disabled(*name)
+        })
     }
 
     pub fn handle(&self) -> ServerHandle {

@@ -128,6 +128,13 @@ pub(crate) fn trust(trust: &Trust) {
     }
 }
 
+pub(crate) fn disabled_plugins(disabled: &config::plugins::DisabledPlugins) {
+    if !disabled.names.is_empty() {
+        let names = disabled.names.join(", ");
+        tracing::info!("disabled plugins: {names}; `rabbitmq-plugins enable` starts them");
+    }
+}
+
 pub(crate) fn listening(config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)]) {
     // `mqproxy` has its own ports, and logs them.
     if addresses.is_empty() {

@@ -45,7 +45,7 @@ pub(crate) struct ReservedPort {
 
 /// A port that is closed while the server runs. Another process can take it.
 pub(crate) struct ClosedPort {
-    name: ListenerName,
+    pub name: ListenerName,
     pub at: SocketAddr,
     pub rules: PortRules,
     only_v6: bool,
@@ -274,17 +274,6 @@ impl ReservedPort {
     fn is_only_v6(&self) -> bool {
         self.at.is_ipv6() && self.socket.only_v6().unwrap_or(false)
     }
-
-    /// Starts to accept connections outside the reactor. The socket does not block.
-    pub fn listen_alone(self) -> Result<std::net::TcpListener, ServerError> {
-        let ReservedPort {
-            name, at, socket, ..
-        } = self;
-        listen_or_ask(&socket, name, at)
-            .and_then(|()| socket.set_nonblocking(true))
-            .map_err(|source| ServerError::Listen { name, at, source })?;
-        Ok(socket.into())
-    }
 }
 
 impl From<ReservedPort> for ClosedPort {
@@ -301,18 +290,25 @@ impl From<ReservedPort> for ClosedPort {
 }
 
 impl ClosedPort {
+    fn take_socket(&mut self) -> Result<Socket, ServerError> {
+        let (name, at) = (self.name, self.at);
+        let bound = || bind(at, self.only_v6).map(|(_, socket)| socket);
+        let socket = self.reserved.take().map_or_else(bound, Ok);
+        socket.map_err(|source| ServerError::Listen { name, at, source })
+    }
+
+    /// Starts to accept connections outside the reactor. The socket does not block.
+    pub fn listen_alone(&mut self) -> Result<std::net::TcpListener, ServerError> {
+        let (name, at, socket) = (self.name, self.at, self.take_socket()?);
+        listen_or_ask(&socket, name, at)
+            .and_then(|()| socket.set_nonblocking(true))
+            .map_err(|source| ServerError::Listen { name, at, source })?;
+        Ok(socket.into())
+    }
+
     /// Starts to accept connections again. Can be repeated.
     pub fn open(&mut self) -> Result<Listener, ServerError> {
-        let (name, at) = (self.name, self.at);
-        let socket = match self.reserved.take() {
-            Some(socket) => socket,
-            None => {
-                let bound = bind(at, self.only_v6);
-                let (_, socket) =
-                    bound.map_err(|source| ServerError::Listen { name, at, source })?;
-                socket
-            }
-        };
+        let (name, at, socket) = (self.name, self.at, self.take_socket()?);
         // Offered first: another server may find the port taken at once.
         let offer = self.rules.is_usual.then(|| PortOffer::at(at)).flatten();
         // A request can block, so it is not repeated.

@@ -36,6 +36,10 @@ pub struct PortClosures {
     pub retry_at: Option<Instant>,
     /// Default ports that another process has taken or asked for. They are not tried again.
     pub skipped: BTreeSet<u16>,
+    /// The listeners whose plugins are disabled. Their ports stay reserved.
+    pub disabled: Vec<ListenerName>,
+    /// `disabled` has changed. The reactor takes it.
+    pub has_new_plugins: bool,
 }
 
 impl PortClosures {
@@ -56,10 +60,10 @@ impl PortClosures {
         self.is_suspended || self.is_without_lead
     }
 
-    /// The ports for HTTP are always open.
+    /// Only its plugin closes a port for HTTP.
     pub fn is_open(&self, name: ListenerName, port: u16) -> bool {
         let is_taken = self.failures.contains_key(&port) || self.skipped.contains(&port);
-        name.is_http() || !(self.are_all_closed() || is_taken)
+        !self.disabled.contains(&name) && (name.is_http() || !(self.are_all_closed() || is_taken))
     }
 }
 
@@ -70,7 +74,9 @@ impl Reactor {
             return Ok(());
         }
         for mut port in std::mem::take(&mut self.closed_ports) {
-            if let Some(opened) = self.open_or_skip(&mut port) {
+            if self.has_disabled(port.name) {
+                self.closed_ports.push(port);
+            } else if let Some(opened) = self.open_or_skip(&mut port) {
                 self.add_listener(opened?)?;
             }
         }
@@ -115,6 +121,24 @@ impl Reactor {
         let skipped = &self.closures.skipped;
         self.listeners
             .retain(|open| !skipped.contains(&open.listener.at.port()));
+        self.renumber_listeners()
+    }
+
+    /// Closes the ports of plugins that were disabled. Their clients stay connected.
+    fn close_disabled_ports(&mut self) -> Result<(), ServerError> {
+        let (disabled, count) = (&self.closures.disabled, self.listeners.len());
+        let closed = self
+            .listeners
+            .extract_if(.., |it| disabled.contains(&it.listener.name));
+        self.closed_ports
+            .extend(closed.map(|it| it.listener.close()));
+        if self.listeners.len() < count {
+            self.renumber_listeners()?;
+        }
+        Ok(())
+    }
+
+    fn renumber_listeners(&mut self) -> Result<(), ServerError> {
         for (number, open) in self.listeners.iter_mut().enumerate() {
             let (socket, token) = (&mut open.listener.socket, Token(LISTENERS + number));
             let registered = self
@@ -138,13 +162,17 @@ impl Reactor {
     fn reopen_ports(&mut self) -> Result<(), ServerError> {
         self.closures.failures.clear();
         for mut port in std::mem::take(&mut self.closed_ports) {
+            if self.has_disabled(port.name) {
+                self.closed_ports.push(port);
+                continue;
+            }
             match self.open_or_skip(&mut port) {
                 Some(Ok(listener)) => self.add_listener(listener)?,
                 Some(Err(error)) => self.keep_closed(port, &error),
                 None => {}
             }
         }
-        let is_complete = self.closed_ports.is_empty();
+        let is_complete = self.closures.failures.is_empty();
         self.closures.retry_at = (!is_complete).then(|| Instant::now() + PORT_RETRY);
         Ok(())
     }
@@ -163,6 +191,15 @@ impl Reactor {
             }
             opened => Some(opened),
         }
+    }
+
+    /// Before the ports open.
+    pub fn disable_listeners(&mut self, names: Vec<ListenerName>) {
+        self.closures.disabled = names;
+    }
+
+    pub fn has_disabled(&self, name: ListenerName) -> bool {
+        self.closures.disabled.contains(&name)
     }
 
     pub fn has_skipped(&self, port: u16) -> bool {
@@ -192,8 +229,13 @@ impl Reactor {
             }
             return Ok(());
         }
+        if std::mem::take(&mut self.closures.has_new_plugins) {
+            self.close_disabled_ports()?;
+            return self.reopen_ports();
+        }
         let is_due = self.closures.retry_at.is_none_or(|at| at <= Instant::now());
-        match !self.closed_ports.is_empty() && is_due {
+        let mut closed = self.closed_ports.iter();
+        match is_due && closed.any(|port| !self.has_disabled(port.name)) {
             true => self.reopen_ports(),
             false => Ok(()),
         }

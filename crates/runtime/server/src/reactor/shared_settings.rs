@@ -1,6 +1,7 @@
 //! Makes a node of a cluster use the shared settings that are in effect, in every role.
 
 use config::RetentionConfig;
+use config::networks::Network;
 use engine::clock::since_boot;
 
 use super::Reactor;
@@ -19,9 +20,15 @@ impl Reactor {
         let Some(values) = cluster.settings.follow(event_loop.engine.topology())? else {
             return Ok(());
         };
-        report::anonymous(values.anonymous().networks_in(event_loop.engine.topology()));
+        let mut anonymous = values.anonymous();
+        // The hash of the shared settings does not show such a demand, so the stored ones may still have the default.
+        let is_default = anonymous.has_default_users && anonymous.networks == Network::loopback();
+        if is_default && self.lead.config.ends_anonymous_loopback() {
+            anonymous.networks.clear();
+        }
+        report::anonymous(anonymous.networks_in(event_loop.engine.topology()));
         report::trust(&values.named_users.trust);
-        event_loop.access.set_anonymous(values.anonymous());
+        event_loop.access.set_anonymous(anonymous);
         event_loop.access.password_rule = values.password_rule();
         event_loop
             .access

@@ -140,10 +140,13 @@ impl DefinedUsers<'_> {
         self.names().contains(name)
     }
 
-    /// Whether RabbitMQ's settings have users of their own, beside which it lacks this default one.
+    /// Whether the settings demand logins, or RabbitMQ's have users beside which it lacks this default one.
     fn displace(&self, name: &str) -> bool {
         let config = self.config;
-        (name == ADMIN && config.stands_in_for_rabbitmq() && config.logins.has_outside_backend())
+        config.ends_default_user(name)
+            || (name == ADMIN
+                && config.stands_in_for_rabbitmq()
+                && config.logins.has_outside_backend())
             || (!self.is_empty() && !self.contains(name))
     }
 }
@@ -214,7 +217,7 @@ pub fn anonymous(config: &ServerConfig) -> Anonymous {
     let has_default_users = !config.has_own_users() || config.users.iter().all(is_of_console);
     let networks = match &config.access.anonymous_networks {
         Some(networks) => networks.clone(),
-        None if has_default_users => Network::loopback(),
+        None if has_default_users && !config.demands_logins() => Network::loopback(),
         None => Vec::new(),
     };
     Anonymous {
@@ -372,6 +375,7 @@ fn missing_permissions<'a>(
             read: listed.read.as_str().into(),
             ..PermissionSpec::new(user)
         };
+        let spec = topology.scope(namespace).with_kept_rules(spec);
         let access = topology.scope(namespace).access(user);
         let is_set = matches!(access, NamespaceAccess::Limited(known) if known.spec == spec);
         (!is_set).then_some((namespace, TopologyChange::SetPermission(spec)))

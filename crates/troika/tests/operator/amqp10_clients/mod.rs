@@ -100,7 +100,7 @@ fn a_client_needs_credentials_where_a_jms_client_needs_them() {
             [false, false],
         ),
         (
-            "access.anonymous_networks = []\namqp.auth_mechanisms = 'PLAIN,ANONYMOUS'",
+            "access = { anonymous_networks = [], default_users = true }\namqp.auth_mechanisms = 'PLAIN,ANONYMOUS'",
             [true, false],
         ),
         (INVITING, [true, true]),

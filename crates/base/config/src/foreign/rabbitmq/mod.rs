@@ -17,7 +17,7 @@ mod formation_tests;
 mod ignored;
 mod includes;
 mod keys;
-mod plugins;
+pub(crate) mod plugins;
 #[cfg(test)]
 mod safety_tests;
 mod sources;

@@ -1,4 +1,5 @@
-//! `enabled_plugins`. The functions of RabbitMQ's own plugins are built in, so the list matters for the others.
+//! `enabled_plugins`. The functions of RabbitMQ's own plugins are built in, and [`crate::plugins`] stops those that the
+//! list lacks.
 
 use std::path::{Path, PathBuf};
 
@@ -28,10 +29,10 @@ const INTERCEPTORS: [(&str, &str); 2] = [
 ];
 
 /// There are none if no list can be read.
-#[derive(Default)]
-pub(crate) struct EnabledPlugins {
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct EnabledPlugins {
     place: String,
-    names: Vec<String>,
+    pub names: Vec<String>,
 }
 
 impl EnabledPlugins {
@@ -44,12 +45,16 @@ impl EnabledPlugins {
         let folder = conf.and_then(|it| if it.is_dir() { Some(it) } else { it.parent() });
         let file = variable("RABBITMQ_ENABLED_PLUGINS_FILE").map(PathBuf::from);
         let file = file.or(folder.map(|folder| folder.join("enabled_plugins")));
-        let read = |file: PathBuf| {
-            let text = crate::text_file::decode(&read_regular(&file).ok()?).ok()?;
-            Some(EnabledPlugins::in_text(file.display().to_string(), &text))
-        };
         let listed = variable(VARIABLE).map(|text| EnabledPlugins::in_text(VARIABLE.into(), text));
-        listed.or_else(|| read(file?)).unwrap_or_default()
+        listed
+            .or_else(|| EnabledPlugins::in_file(&file?))
+            .unwrap_or_default()
+    }
+
+    /// `None` if the file is not readable.
+    pub fn in_file(file: &Path) -> Option<EnabledPlugins> {
+        let text = crate::text_file::decode(&read_regular(file).ok()?).ok()?;
+        Some(EnabledPlugins::in_text(file.display().to_string(), &text))
     }
 
     /// The text is a list in Erlang's syntax, or has names between commas.
@@ -69,19 +74,20 @@ impl EnabledPlugins {
         !self.place.is_empty()
     }
 
-    /// Whether RabbitMQ runs a plugin. `name` lacks `rabbitmq_`.
+    /// `None` if there is no list, or a variable has it.
+    pub fn file(&self) -> Option<&Path> {
+        (self.is_listed() && self.place != VARIABLE).then(|| Path::new(&self.place))
+    }
+
+    /// Whether RabbitMQ runs a plugin. `name` may lack `rabbitmq_`.
     pub fn has(&self, name: &str) -> bool {
-        // A plugin also starts those that it needs.
-        let implies = |enabled: &str| {
-            let enabled = enabled.trim_end_matches("_examples");
-            let is_managed = name == "management" && enabled.ends_with("_management");
-            let needed = enabled
-                .strip_prefix("web_")
-                .or(enabled.strip_suffix("_management"))
-                .or(enabled.strip_suffix("_prometheus"));
-            enabled == name || needed == Some(name) || is_managed
-        };
-        self.names.iter().any(|it| implies(short(it)))
+        self.names.iter().any(|it| is_needed_by(name, it))
+    }
+
+    /// A list that `rabbitmq-plugins` has made from all built-in plugins asks for none of them. Only such a list names
+    /// the library of federation.
+    pub(crate) fn asks_for_metrics(&self) -> bool {
+        self.has("prometheus") && !self.has("federation_common")
     }
 
     /// Adds the settings that plugins stand for, and reports the plugins that Troika lacks.
@@ -104,6 +110,17 @@ impl EnabledPlugins {
             found.note(&self.place, name, outcome);
         }
     }
+}
+
+/// Whether RabbitMQ starts `plugin` for `enabled`, which may be the same. The names may lack `rabbitmq_`.
+pub fn is_needed_by(plugin: &str, enabled: &str) -> bool {
+    let (plugin, enabled) = (short(plugin), short(enabled).trim_end_matches("_examples"));
+    let is_managed = plugin == "management" && enabled.ends_with("_management");
+    let needed = enabled
+        .strip_prefix("web_")
+        .or(enabled.strip_suffix("_management"))
+        .or(enabled.strip_suffix("_prometheus"));
+    enabled == plugin || needed == Some(plugin) || is_managed
 }
 
 fn short(name: &str) -> &str {

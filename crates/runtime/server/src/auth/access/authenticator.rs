@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::topology::{Topology, UserOrigin, UserSpec};
-use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX, HTTP_ONLY_TAG};
+use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::logins::{BackendKind, ChainStep};
 use config::password;
 use config::trust::{Trust, with_remedy};
@@ -25,7 +25,7 @@ use crate::reactor::frontend_panics::CAUSED_A_PANIC;
 use crate::setup::default_logins::is_secured;
 
 pub(super) const ACTIVEMQ_ONLY: &str = "the user has the tag activemq-only";
-pub(super) const HTTP_ONLY: &str = "the user has the tag http-only";
+pub(super) const HTTP_ONLY: &str = "the user has the tag http-only, or belongs to a web console";
 pub(super) const NO_STORED_USERS: &str =
     "it needs a stored user, and logins.backends lacks internal";
 
@@ -143,7 +143,7 @@ impl Authenticator<'_> {
         }
         // The HTTP APIs open sessions for the users whom they have verified.
         let is_verified = matches!(credentials, Credentials::Verified { .. });
-        if !is_verified && user.tags.iter().any(|tag| &**tag == HTTP_ONLY_TAG) {
+        if !is_verified && self.rules.is_of_console(&user.name, &user.tags) {
             return Err(HTTP_ONLY.into());
         }
         if !is_of_activemq(peer) && user.tags.iter().any(|tag| &**tag == ACTIVEMQ_ONLY_TAG) {

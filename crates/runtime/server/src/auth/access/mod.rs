@@ -21,9 +21,11 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::topology::{Topology, UserSpec};
+use config::activemq::{CONSOLE_TAG, HTTP_ONLY_TAG};
 use config::networks::Network;
+use config::trust::Trust;
 use config::{AccessConfig, PasswordRule};
-use gateway::access::{Access, Credentials, Denied, Login, User};
+use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use logins::Chain;
 
@@ -115,6 +117,8 @@ pub struct AccessRules {
     pub invites_foreign_pages: bool,
     /// See [`Access::grpc_needs_credentials`].
     pub grpc_needs_credentials: bool,
+    /// See [`config::ServerConfig::console_users_of_image`].
+    pub console_users: Vec<String>,
 }
 
 impl AccessRules {
@@ -142,6 +146,7 @@ impl AccessRules {
             uninvited_protocols: Vec::new(),
             invites_foreign_pages: false,
             grpc_needs_credentials: false,
+            console_users: Vec::new(),
         }
     }
 
@@ -221,6 +226,24 @@ impl AccessRules {
             || address.to_canonical().is_loopback()
             || networks.any(|network| network.contains(address))
             || self.remote.with_trust(|trust| trust.contains(address))
+    }
+
+    /// Whether a client at this address gets all rights without credentials.
+    pub fn is_open_to(&self, address: IpAddr, topology: &Topology) -> bool {
+        let (anonymous, address) = (&self.anonymous, address.to_canonical());
+        let is_trusted = |trust: &Trust| trust.admits_anonymous && trust.contains(address);
+        let mut networks = anonymous.networks_in(topology).iter();
+        let is_admitted = (anonymous.activemq.is_admitted && anonymous.has_default_users)
+            || networks.any(|network| network.contains(address))
+            || (self.remote.with_trust(is_trusted) && !is_secured(topology));
+        is_admitted && topology.user(ANONYMOUS).is_none()
+    }
+
+    /// Whether a user belongs to a web console, and so is no user of the messaging protocols.
+    pub fn is_of_console(&self, name: &str, tags: &[impl AsRef<str>]) -> bool {
+        tags.iter()
+            .any(|tag| [CONSOLE_TAG, HTTP_ONLY_TAG].contains(&tag.as_ref()))
+            || self.console_users.iter().any(|it| it == name)
     }
 
     pub fn set_anonymous(&mut self, anonymous: Anonymous) {

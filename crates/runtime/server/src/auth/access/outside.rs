@@ -219,9 +219,15 @@ impl Authenticator<'_> {
         })?;
         let from = Some(peer.remote.ip()).filter(|_| !peer.is_loopback());
         let remote = &self.rules.remote;
+        let is_of_console = admission.user.backend().is_none()
+            && self
+                .rules
+                .is_of_console(admission.user.name(), &admission.user.tags);
         let checked = match !is_of_activemq(peer) && admission.user.has_tag(ACTIVEMQ_ONLY_TAG) {
             true => Err(ACTIVEMQ_ONLY.into()),
-            false if admission.user.has_tag(HTTP_ONLY_TAG) => Err(HTTP_ONLY.into()),
+            false if admission.user.has_tag(HTTP_ONLY_TAG) || is_of_console => {
+                Err(HTTP_ONLY.into())
+            }
             false => {
                 chained::check_admitted(&admission, &login.password, self.topology, remote, from)
             }

@@ -54,7 +54,7 @@ fn a_listener_has_one_port_at_all_addresses() {
             assert_eq!(ports.len(), 1, "{name} at {bind:?}");
         }
         for reserved in reserved {
-            reserved
+            ClosedPort::from(reserved)
                 .listen_alone()
                 .unwrap_or_else(|fault| panic!("{fault}"));
         }
@@ -81,7 +81,7 @@ fn a_port_that_the_system_has_chosen_stays_bound_while_it_is_closed() {
     let _held = ChosenPorts::hold(&config, &ports);
     for port in ports {
         let at = port.at;
-        drop(port.listen_alone().unwrap());
+        drop(ClosedPort::from(port).listen_alone().unwrap());
         // Without `SO_REUSEADDR`, it conflicts with the same sockets as a request for any port.
         let stranger = Socket::new(Domain::for_address(at), Type::STREAM, None).unwrap();
         assert!(stranger.bind(&at.into()).is_err(), "{at}");

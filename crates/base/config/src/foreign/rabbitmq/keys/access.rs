@@ -78,6 +78,7 @@ impl ConfTranslator<'_> {
     pub(super) fn refuse_anonymous(&mut self, line: &ConfLine) -> KeyOutcome {
         const OURS: &str = "access.anonymous_networks";
         self.translation.append(OURS, [].into_iter(), &line.place);
+        self.translation.refuses_anonymous_login = true;
         KeyOutcome::Taken(format!("no ANONYMOUS among the mechanisms, and no {OURS}"))
     }
 

@@ -1,0 +1,304 @@
+//! Changes the [lists of plugins](config::plugins) of a node, and has a running server apply them.
+//!
+//! Invariant: a command that succeeds has closed the ports and the clients of the plugins that it has disabled.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use api::answer::{ConnectionRow, ServerStatus, SettingRow};
+use api::bridge::{BridgeKind, BridgeRow, BridgeState};
+use api::request::ChangeRequest;
+use config::plugins::{
+    DISABLED_FILE, DisabledPlugins, EnabledPlugins, FEDERATION, SHOVEL, can_stop, is_needed_by,
+    read_disabled,
+};
+
+use super::call::Call;
+use super::failure::{AskError, CtlError, ExitStatus};
+use super::plugins::BUILT_IN;
+
+/// Only the settings end these: each plugin with the key, and with the word in its value that uses the plugin.
+const OF_SETTINGS: [(&str, &str, &str); 7] = [
+    ("rabbitmq_auth_backend_http", "logins.backends", "http"),
+    ("rabbitmq_auth_backend_http", "logins.api_backends", "http"),
+    ("rabbitmq_auth_backend_ldap", "logins.backends", "ldap"),
+    ("rabbitmq_auth_backend_ldap", "logins.api_backends", "ldap"),
+    ("rabbitmq_auth_backend_oauth2", "logins.backends", "oauth"),
+    (
+        "rabbitmq_auth_backend_oauth2",
+        "logins.api_backends",
+        "oauth",
+    ),
+    (
+        "rabbitmq_auth_mechanism_ssl",
+        "amqp.auth_mechanisms",
+        "EXTERNAL",
+    ),
+];
+/// The plugins that have all clients of a protocol.
+const PROTOCOLS: [(&str, &str); 3] = [
+    ("rabbitmq_mqtt", "mqtt"),
+    ("rabbitmq_stomp", "stomp"),
+    ("rabbitmq_stream", "stream"),
+];
+
+pub(super) struct PluginSwitch<'c> {
+    call: &'c Call,
+    /// Empty unless the server runs.
+    settings: Vec<SettingRow>,
+    /// While an image is built, there is none yet.
+    data_dir: Option<PathBuf>,
+    listed: EnabledPlugins,
+    /// The lines of [`DISABLED_FILE`].
+    commanded: Vec<String>,
+}
+
+/// Where a server in the container image looks for a list.
+pub(super) fn new_list_file() -> Option<PathBuf> {
+    let folder = std::env::var_os("TROIKA__RABBITMQ__FILE")?;
+    Some(Path::new(&folder).join("enabled_plugins"))
+}
+
+fn refusal(text: &str) -> CtlError {
+    CtlError::new(ExitStatus::Unavailable, text)
+}
+
+impl<'c> PluginSwitch<'c> {
+    /// The lists of a node on another machine are not known.
+    pub fn read(call: &'c Call) -> Result<PluginSwitch<'c>, CtlError> {
+        let mut switch = PluginSwitch {
+            call,
+            settings: Vec::new(),
+            data_dir: call.data_dir().filter(|dir| dir.is_dir()),
+            listed: EnabledPlugins::default(),
+            commanded: Vec::new(),
+        };
+        if call.remote().is_some() {
+            return Ok(switch);
+        }
+        switch.settings = call.all().unwrap_or_default();
+        let conf = switch.setting("rabbitmq.file").and_then(|it| it.as_str());
+        let conf = conf.map(PathBuf::from).or_else(new_list_file);
+        let variables = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        switch.listed = EnabledPlugins::of(conf.as_deref(), &Vec::from_iter(variables));
+        if let Some(dir) = &switch.data_dir {
+            switch.commanded = read_disabled(dir).map_err(|error| refusal(&error.to_string()))?;
+        }
+        Ok(switch)
+    }
+
+    pub fn stopped(&self) -> DisabledPlugins {
+        DisabledPlugins::of(&self.listed, &self.commanded, &[])
+    }
+
+    pub fn is_commanded(&self, plugin: &str) -> bool {
+        self.commanded.iter().any(|it| it == plugin)
+    }
+
+    /// Returns the stopped plugins before and after.
+    pub fn change(
+        mut self,
+        enabled: &[&str],
+        disabled: &[&str],
+    ) -> Result<(DisabledPlugins, DisabledPlugins), CtlError> {
+        let before = self.stopped();
+        if self.call.remote().is_some() && disabled.is_empty() {
+            self.check_started(enabled, &self.call.status()?)?;
+            return Ok((before.clone(), before));
+        }
+        self.call.require_local()?;
+        let is_running = !self.settings.is_empty();
+        if is_running {
+            self.check_unused(disabled)?;
+        }
+        self.write_list(enabled, disabled)?;
+        self.write_commanded(enabled, disabled)?;
+        if is_running && enabled.iter().chain(disabled).any(|it| can_stop(it)) {
+            self.call.set(ChangeRequest::ApplyPlugins)?;
+            let status = self.call.status()?;
+            self.close_clients(disabled, &status)?;
+            self.check_started(enabled, &status)?;
+        }
+        Ok((before, self.stopped()))
+    }
+
+    fn setting(&self, key: &str) -> Option<&serde_json::Value> {
+        let row = self.settings.iter().find(|row| row.key == key);
+        row.map(|row| &row.value)
+    }
+
+    /// Fails if a plugin would go on serving.
+    fn check_unused(&self, disabled: &[&str]) -> Result<(), CtlError> {
+        let refuse =
+            |plugin: &str, why: &str| Err(refusal(&format!("{plugin} cannot be disabled: {why}")));
+        for (plugin, key, word) in OF_SETTINGS {
+            let is_used = self
+                .setting(key)
+                .is_some_and(|it| it.to_string().contains(word));
+            if is_used && disabled.contains(&plugin) {
+                return refuse(
+                    plugin,
+                    &format!("remove {word} from {key}, and restart the server"),
+                );
+            }
+        }
+        let detecting = ["listeners.auto", "listeners.auto_tls"].into_iter();
+        let mut detecting =
+            detecting.filter(|key| self.setting(key).is_some_and(|it| it.is_number()));
+        let mut detected = ["rabbitmq_mqtt", "rabbitmq_stomp"].into_iter();
+        if let Some((plugin, key)) = detected
+            .find(|it| disabled.contains(it))
+            .zip(detecting.next())
+        {
+            return refuse(
+                plugin,
+                &format!("{key} serves it; close that port, and restart the server"),
+            );
+        }
+        if !disabled.contains(&SHOVEL) && !disabled.contains(&FEDERATION) {
+            return Ok(());
+        }
+        for bridge in self.call.all::<BridgeRow>()? {
+            let plugin = match bridge.kind {
+                BridgeKind::Shovel => SHOVEL,
+                BridgeKind::FederationUpstream => FEDERATION,
+                BridgeKind::FederationUpstreamSet | BridgeKind::Network => continue,
+            };
+            if disabled.contains(&plugin) && bridge.state != BridgeState::Paused {
+                let why = format!(
+                    "\"{}\" runs; delete it, or use `troika bridge pause`",
+                    bridge.name
+                );
+                return refuse(plugin, &why);
+            }
+        }
+        Ok(())
+    }
+
+    /// `enabled_plugins` may be read-only, so it changes only if the data directory cannot have the same effect.
+    fn write_list(&mut self, enabled: &[&str], disabled: &[&str]) -> Result<(), CtlError> {
+        let is_listed = self.listed.is_listed();
+        let lacks = |plugin: &&&str| can_stop(plugin) && is_listed && !self.listed.has(plugin);
+        let added = Vec::from_iter(enabled.iter().filter(lacks).map(|it| it.to_string()));
+        let is_removed = |plugin: &&&str| {
+            self.data_dir.is_none() && can_stop(plugin) && (!is_listed || self.listed.has(plugin))
+        };
+        let removed = Vec::from_iter(disabled.iter().filter(is_removed));
+        if added.is_empty() && removed.is_empty() {
+            return Ok(());
+        }
+        let (file, mut names) = if is_listed {
+            let text = "RABBITMQ_ENABLED_PLUGINS has the list of plugins; change it, and restart the server";
+            let file = self.listed.file().ok_or_else(|| refusal(text))?;
+            (file.to_owned(), self.listed.names.clone())
+        } else {
+            let text = "there is neither a data directory nor a file enabled_plugins; start the server once";
+            let file = new_list_file().ok_or_else(|| refusal(text))?;
+            (file, BUILT_IN.map(String::from).into())
+        };
+        names.retain(|name| !removed.iter().any(|it| is_needed_by(it, name)));
+        names.extend(added);
+        let written = fs::write(&file, format!("[{}].\n", names.join(",")));
+        written
+            .map_err(|error| refusal(&format!("Could not write to {}: {error}", file.display())))?;
+        self.listed = EnabledPlugins::in_file(&file).unwrap_or_default();
+        Ok(())
+    }
+
+    fn write_commanded(&mut self, enabled: &[&str], disabled: &[&str]) -> Result<(), CtlError> {
+        let Some(dir) = &self.data_dir else {
+            return Ok(());
+        };
+        // A plugin ends with one that it needs, and is not enabled again with it.
+        let ends = |plugin: &str| {
+            disabled
+                .iter()
+                .any(|it| *it == plugin || can_stop(plugin) && is_needed_by(it, plugin))
+        };
+        let stays = |plugin: &str| self.is_commanded(plugin) && !enabled.contains(&plugin);
+        let after = BUILT_IN.into_iter().filter(|it| ends(it) || stays(it));
+        let after = Vec::from_iter(after.map(String::from));
+        if after != self.commanded {
+            store(dir, &after).map_err(|error| {
+                refusal(&format!(
+                    "Could not write to {}: {error}",
+                    dir.join(DISABLED_FILE).display()
+                ))
+            })?;
+        }
+        self.commanded = after;
+        Ok(())
+    }
+
+    /// Closes this node's clients of the ports that these plugins have closed.
+    fn close_clients(&self, disabled: &[&str], status: &ServerStatus) -> Result<(), CtlError> {
+        let closed = listeners_of(disabled);
+        let closed = status
+            .listeners
+            .iter()
+            .filter(|it| closed.contains(&it.name.as_str()));
+        let ports = Vec::from_iter(closed.map(|it| format!(":{}", it.port)));
+        if ports.is_empty() {
+            return Ok(());
+        }
+        let node = status.cluster.as_ref().map(|it| &it.name);
+        for row in self.call.all::<ConnectionRow>()? {
+            // Behind a proxy, the local address is that of the proxy.
+            let is_of_plugin = |(plugin, protocol): &(&str, &str)| {
+                disabled.contains(plugin) && row.protocol.to_lowercase().starts_with(protocol)
+            };
+            let is_ended = ports.iter().any(|it| row.local_address.ends_with(it))
+                || PROTOCOLS.iter().any(is_of_plugin);
+            if is_ended && (row.node.is_none() || node.is_none() || row.node.as_ref() == node) {
+                let reason = "its plugin was disabled".to_owned();
+                match self
+                    .call
+                    .try_change(ChangeRequest::CloseConnection { id: row.id, reason })
+                {
+                    Ok(_) | Err(AskError::Missing(_)) => {}
+                    Err(error) => return Err(self.call.failure(error)),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if an enabled plugin has ports, and all are closed.
+    fn check_started(&self, enabled: &[&str], status: &ServerStatus) -> Result<(), CtlError> {
+        for &plugin in enabled.iter().filter(|_| !status.is_suspended) {
+            let own = listeners_of(&[plugin]);
+            let first = status
+                .listeners
+                .iter()
+                .find(|it| own.first() == Some(&it.name.as_str()));
+            if let Some(listener) = first.filter(|it| !it.is_open) {
+                return Err(refusal(&format!(
+                    "the port {} of {plugin} is still closed; see the server's log and its enabled_plugins",
+                    listener.port
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn listeners_of(plugins: &[&str]) -> Vec<&'static str> {
+    let plugins = Vec::from_iter(plugins.iter().map(|it| it.to_string()));
+    let closed = DisabledPlugins::of(&EnabledPlugins::default(), &plugins, &[]).listeners;
+    closed.into_iter().map(|it| it.as_str()).collect()
+}
+
+/// Replaces the file. It may be root's, in a directory of the server's user, who must read it. So no link is followed.
+fn store(dir: &Path, plugins: &[String]) -> io::Result<()> {
+    let new = dir.join(format!("{DISABLED_FILE}.{}", std::process::id()));
+    let mut file = File::create_new(&new)?;
+    file.set_permissions(Permissions::from_mode(0o644))?;
+    plugins
+        .iter()
+        .try_for_each(|plugin| writeln!(file, "{plugin}"))?;
+    file.sync_all()?;
+    fs::rename(new, dir.join(DISABLED_FILE))
+}

@@ -1,0 +1,230 @@
+//! Which of RabbitMQ's plugins do not serve.
+//!
+//! Two lists decide. `enabled_plugins` belongs to the settings: a plugin that it lacks is disabled. The data directory
+//! has the plugins that `rabbitmq-plugins` has disabled. A server reads both at its start, and when that command asks.
+//!
+//! Caveat: only plugins with a port or with bridges can stop. The others are part of the broker.
+
+use std::path::Path;
+use std::{fs, io};
+
+pub use crate::foreign::rabbitmq::plugins::{EnabledPlugins, is_needed_by};
+use crate::{ConfigError, ListenerName, ServerConfig};
+
+/// In the data directory, with a line for each plugin.
+pub const DISABLED_FILE: &str = "disabled_plugins";
+pub const SHOVEL: &str = "rabbitmq_shovel";
+pub const FEDERATION: &str = "rabbitmq_federation";
+
+/// ActiveMQ's ports for WebSocket serve both STOMP and MQTT, and its API can do what the management API can.
+const STOPPABLE: [(&str, &[ListenerName]); 9] = {
+    use ListenerName::{
+        ActivemqApi, Management, ManagementTls, Metrics, MetricsTls, Mqtt, Mqtts, Stomp, StompWs,
+        StompWss, Stomps, Stream, Streams, WebMqtt, WebMqttTls, WebStomp, WebStompTls,
+    };
+    [
+        (
+            "rabbitmq_management",
+            &[Management, ManagementTls, ActivemqApi],
+        ),
+        ("rabbitmq_prometheus", &[Metrics, MetricsTls]),
+        ("rabbitmq_stomp", &[Stomp, Stomps]),
+        (
+            "rabbitmq_web_stomp",
+            &[WebStomp, WebStompTls, StompWs, StompWss],
+        ),
+        ("rabbitmq_mqtt", &[Mqtt, Mqtts]),
+        (
+            "rabbitmq_web_mqtt",
+            &[WebMqtt, WebMqttTls, StompWs, StompWss],
+        ),
+        ("rabbitmq_stream", &[Stream, Streams]),
+        (SHOVEL, &[]),
+        (FEDERATION, &[]),
+    ]
+};
+
+/// The `enabled_plugins` of a server in place of RabbitMQ.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct PluginList {
+    /// As it was at the start.
+    pub listed: EnabledPlugins,
+    /// Troika's own settings name these ports, so the list does not close them.
+    pub own_ports: Vec<ListenerName>,
+}
+
+/// The plugins that do not serve, and the listeners that are closed for that reason.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct DisabledPlugins {
+    pub names: Vec<&'static str>,
+    pub listeners: Vec<ListenerName>,
+}
+
+impl DisabledPlugins {
+    /// `commanded` has the lines of [`DISABLED_FILE`].
+    pub fn of(
+        listed: &EnabledPlugins,
+        commanded: &[String],
+        own_ports: &[ListenerName],
+    ) -> DisabledPlugins {
+        let mut disabled = DisabledPlugins::default();
+        for (plugin, listeners) in STOPPABLE {
+            let is_commanded = commanded.iter().any(|it| is_needed_by(it, plugin));
+            if is_commanded || (listed.is_listed() && !listed.has(plugin)) {
+                let closed = listeners
+                    .iter()
+                    .filter(|it| is_commanded || !own_ports.contains(it));
+                disabled.listeners.extend(closed);
+                disabled.names.push(plugin);
+            }
+        }
+        disabled
+    }
+
+    pub fn has(&self, plugin: &str) -> bool {
+        self.names.contains(&plugin)
+    }
+}
+
+/// Whether a plugin stops when it is disabled.
+pub fn can_stop(plugin: &str) -> bool {
+    STOPPABLE.iter().any(|(name, _)| *name == plugin)
+}
+
+/// The lines of [`DISABLED_FILE`].
+pub fn read_disabled(data_dir: &Path) -> Result<Vec<String>, ConfigError> {
+    let path = data_dir.join(DISABLED_FILE);
+    match fs::read_to_string(&path) {
+        Ok(text) => Ok(text.split_whitespace().map(String::from).collect()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(source) => Err(ConfigError::Unreadable { path, source }),
+    }
+}
+
+impl ServerConfig {
+    /// Reads both lists. If `enabled_plugins` has become unreadable, it counts as it was at the start.
+    pub fn disabled_plugins(&self) -> Result<DisabledPlugins, ConfigError> {
+        let commanded = read_disabled(&self.data_dir.0)?;
+        let PluginList { listed, own_ports } = &self.foreign.plugin_list;
+        let now = listed.file().and_then(EnabledPlugins::in_file);
+        Ok(DisabledPlugins::of(
+            now.as_ref().unwrap_or(listed),
+            &commanded,
+            own_ports,
+        ))
+    }
+
+    /// Whether the operator has asked for metrics with names and without a login at this listener.
+    pub fn is_open_exporter(&self, name: ListenerName) -> bool {
+        let is_asked = if name == ListenerName::RocketmqMetrics {
+            let mut places = self.foreign.places.iter();
+            places.any(|(key, _)| *key == name.spec().key)
+        } else {
+            self.foreign.plugin_list.listed.asks_for_metrics()
+        };
+        self.http
+            .metrics_login
+            .map_or(is_asked, |needs_login| !needs_login)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The open ports of plugins.
+    fn served(settings: &str, listed: Option<&str>, commanded: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        fs::write(dir.join("rabbitmq.conf"), "").unwrap();
+        fs::write(dir.join(DISABLED_FILE), commanded).unwrap();
+        if let Some(listed) = listed {
+            fs::write(dir.join("enabled_plugins"), listed).unwrap();
+        }
+        let text = format!("data_dir = {dir:?}\nrabbitmq.file = {dir:?}\n{settings}");
+        let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+        let closed = config.disabled_plugins().unwrap().listeners;
+        let of_plugin = |name: &ListenerName| STOPPABLE.iter().any(|(_, all)| all.contains(name));
+        let open = config.listeners.open().map(|(name, _)| name);
+        let open = open.filter(|name| of_plugin(name) && !closed.contains(name));
+        Vec::from_iter(open.map(ListenerName::as_str)).join(" ")
+    }
+
+    #[test]
+    fn either_list_closes_the_ports_of_a_plugin() {
+        let all = "management metrics activemq_api stomp stomp_ws web_stomp mqtt web_mqtt stream";
+        assert_eq!(
+            served("", None, "rabbitmq_sharding\nrabbitmq_management_agent\n"),
+            all
+        );
+        assert_eq!(
+            served("", None, "rabbitmq_mqtt\nrabbitmq_management\n"),
+            "metrics stomp web_stomp stream"
+        );
+        assert_eq!(served("", Some("[]."), ""), "");
+        assert_eq!(
+            served("", Some("[rabbitmq_web_mqtt]."), ""),
+            "mqtt web_mqtt"
+        );
+        assert_eq!(served("", Some("[rabbitmq_mqtt]."), "rabbitmq_mqtt"), "");
+    }
+
+    #[test]
+    fn only_a_command_closes_a_port_of_our_own_settings() {
+        assert_eq!(served("listeners.mqtt = 1884", Some("[]."), ""), "mqtt");
+        assert_eq!(
+            served("listeners.mqtt = 1884", Some("[]."), "rabbitmq_mqtt"),
+            ""
+        );
+    }
+
+    #[test]
+    fn an_exporter_is_open_only_if_the_operator_asks_for_it() {
+        const PLUGIN: &str = "[rabbitmq_prometheus].";
+        for (own, name, text, expected) in [
+            ("", "enabled_plugins", "[rabbitmq_mqtt].", [false; 2]),
+            ("", "enabled_plugins", PLUGIN, [true, false]),
+            (
+                "",
+                "enabled_plugins",
+                "[rabbitmq_federation_common,rabbitmq_prometheus].",
+                [false; 2],
+            ),
+            (
+                "http.metrics_login = true",
+                "enabled_plugins",
+                PLUGIN,
+                [false; 2],
+            ),
+            ("http.metrics_login = false", "rabbitmq.conf", "", [true; 2]),
+            (
+                "",
+                "rabbitmq.conf",
+                "prometheus.authentication.enabled = false",
+                [true; 2],
+            ),
+            ("", "broker.conf", "metricsExporterType=PROM", [false, true]),
+            (
+                "listeners.rocketmq_metrics = 5557",
+                "broker.conf",
+                "deleteWhen=04",
+                [false; 2],
+            ),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let file = dir.path().join(name);
+            fs::write(&file, text).unwrap();
+            let own = match name {
+                "broker.conf" => format!("rocketmq.file = {file:?}\n{own}"),
+                _ => format!("rabbitmq.file = {:?}\n{own}", dir.path()),
+            };
+            let config = ServerConfig::parse(Path::new("troika.toml"), &own, [], []).unwrap();
+            let listeners = [ListenerName::Metrics, ListenerName::RocketmqMetrics];
+            assert_eq!(
+                listeners.map(|it| config.is_open_exporter(it)),
+                expected,
+                "{own} {text}"
+            );
+        }
+    }
+}
