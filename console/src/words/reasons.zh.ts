@@ -835,8 +835,6 @@ export const reasons: Record<string, string> = {
     '已跳过“{1}”：导入到单个虚拟主机时只接受 {2}',
   'the object names no virtual host': '该对象没有指定虚拟主机',
   'no password matches the hash, because its length is wrong': '哈希的长度不对，任何密码都无法匹配',
-  'the configuration has this user, too, and applies again at the next start':
-    '配置中也有该用户，下次启动时会再次生效',
   'default_queue_type {} is unknown': '未知的 default_queue_type {1}',
   'it belongs into metadata': '它应放在 metadata 中',
   'it must be true or false': '它必须是 true 或 false',

@@ -11,12 +11,11 @@ use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::memory::MEMORY_LIMIT_MIN;
 use broker::topology::{
-    NamespaceAccess, PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange,
-    TopologyScope, UserOrigin, UserSpec, compile_pattern,
+    PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, TopologyScope,
+    UserSpec, compile_pattern,
 };
 use config::password::PasswordHashing;
 use config::{PasswordRule, SecretKey, password};
-use declarations::rocketmq::acl_decision;
 use engine::megabytes;
 use gateway::access::stored_topic_pattern;
 use logins::Steps;
@@ -66,7 +65,7 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
     let mut changes = Vec::new();
     for (name, hash) in &list.password_hashes {
         let spec = match draft.user(name) {
-            Some(known) if list.renew => before_change(known),
+            Some(known) if list.renew => UserSpec::clone(known),
             _ => new_user(&draft, name)?,
         };
         let change = UserChange {
@@ -169,14 +168,7 @@ fn new_user(topology: &Topology, name: &str) -> Result<UserSpec, ControlError> {
 /// The user as a change begins with it.
 fn changed_user(handle: &ControlHandle, name: &str) -> Result<UserSpec, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    find_user(&topology, name).map(before_change)
-}
-
-fn before_change(known: &UserSpec) -> UserSpec {
-    UserSpec {
-        origin: origin_after_change(known),
-        ..known.clone()
-    }
+    find_user(&topology, name).cloned()
 }
 
 pub(super) fn change_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
@@ -204,37 +196,8 @@ fn set_user(
     change: &UserChange,
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
-    let was_administrator = acl_decision::has_tag(&spec);
-    let mut spec = with_change(spec, change, &rule)?;
-    if was_administrator && !acl_decision::has_tag(&spec) {
-        end_implied_permissions(handle, &mut spec)?;
-    }
+    let spec = with_change(spec, change, &rule)?;
     apply_to_user(handle, TopologyChange::SetUser(spec))
-}
-
-/// An initial user enters each new virtual host, which an administrator could also permit itself. Without that tag, it
-/// keeps only those that exist. The configuration decides for its own users, and a built-in one is local.
-fn end_implied_permissions(
-    handle: &ControlHandle,
-    user: &mut UserSpec,
-) -> Result<(), ControlError> {
-    if user.needs_permissions || user.origin != UserOrigin::Runtime || is_built_in(user) {
-        return Ok(());
-    }
-    let topology = handle.ask(TakeTopology)?;
-    for id in topology.namespaces().map(|namespace| namespace.id) {
-        if let NamespaceAccess::Full = topology.scope(id).access(&user.name) {
-            let everything = PermissionSpec {
-                configure: ".*".into(),
-                write: ".*".into(),
-                read: ".*".into(),
-                ..PermissionSpec::new(Arc::clone(&user.name))
-            };
-            change_in(handle, id, TopologyChange::SetPermission(everything))?;
-        }
-    }
-    user.needs_permissions = true;
-    Ok(())
 }
 
 fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {
@@ -255,10 +218,12 @@ fn with_change(
         rule.check(secret).map_err(ControlError::Invalid)?;
     }
     if let Some(password) = &change.password {
+        let origin = origin_after_change(&spec);
         if *spec.name != *LOOPBACK_USER && is_built_in(&spec) {
             // It was restricted for its password, which each login checks, too.
             spec.loopback_only = false;
         }
+        spec.origin = origin;
         let hash = password_hash(password, rule.hashing)?;
         spec.signing_secret = secret_after_change(&spec, &hash);
         spec.password_hash = hash.into();
@@ -364,8 +329,9 @@ pub(super) fn delete_permission(
     vhost: &str,
     user: &str,
 ) -> Result<(), ControlError> {
-    let user = user.into();
-    change_in_vhost(handle, vhost, TopologyChange::DeletePermission { user })
+    let _alone = handle.lock_rewriting();
+    let change = TopologyChange::DeletePermission { user: user.into() };
+    after_command(handle, || change_in_vhost(handle, vhost, change))
 }
 
 pub(super) fn set_topic_permission(

@@ -219,7 +219,8 @@ impl ServerConfig {
         let table = &self.replication;
         let fault = match table.role {
             _ if table.secret_user.is_some() && self.secret_of_brokers().is_none() => {
-                "replication.secret_user must name an entry of [[users]] that has a secret_key"
+                "replication.secret_user must name an entry of [[users]] that has a secret_key, or TROIKA_USER with \
+                 TROIKA_SECRET_KEY"
             }
             _ if table
                 .master

@@ -192,7 +192,13 @@ fn user_values(user: &UserConfig) -> Value {
         permissions,
         // Releases without this key must have the same hash for RabbitMQ's default user.
         initial: _,
+        is_of_environment,
     } = user;
+    let secret_key = match (secret_key, password) {
+        // Up to release 0.6.0, `TROIKA_PASSWORD` was also the SecretKey.
+        (None, Some(PasswordConfig::Clear(text))) if *is_of_environment => Some(text),
+        (key, _) => key.as_ref().map(|key| &key.0),
+    };
     let password = password.as_ref().map(|password| match password {
         PasswordConfig::Clear(text) => json!(["clear", text]),
         PasswordConfig::Hash(text) => json!(["hash", text]),
@@ -246,6 +252,15 @@ mod tests {
 
     fn parse(text: &str) -> ServerConfig {
         ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap()
+    }
+
+    #[test]
+    fn the_user_of_the_environment_has_the_text_of_release_0_6_0() {
+        let variables = [("TROIKA_USER", "ann"), ("TROIKA_PASSWORD", "one")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let config = ServerConfig::parse(Path::new("troika.toml"), "", variables, []).unwrap();
+        let earlier = format!("{ANN}secret_key = 'one'\ntags = ['administrator']");
+        assert_eq!(config.shared_text(), parse(&earlier).shared_text());
     }
 
     #[test]

@@ -61,7 +61,13 @@ fn two_variables_name_an_administrator_for_all_protocols() {
         panic!("{users:?}");
     };
     assert_eq!(user.password, Some(PasswordConfig::Clear("new".into())));
-    assert_eq!(user.secret_key, Some(SecretKey("new".into())));
+    assert_eq!(user.secret_key, None);
+    for (key, expected) in [("key", Some(SecretKey("key".into()))), ("", None)] {
+        let all = [given[0], given[1], ("TROIKA_SECRET_KEY", key)];
+        assert_eq!(parse("", &all, &[]).unwrap().users[0].secret_key, expected);
+    }
+    let alone = parse("", &[("TROIKA_SECRET_KEY", "key")], &[]).unwrap_err();
+    assert_eq!(alone, "TROIKA_SECRET_KEY is set without TROIKA_USER");
     assert_eq!(user.tags, ["administrator"]);
     let half = parse("", &given[..1], &[]).unwrap_err();
     assert_eq!(half, "TROIKA_USER is set without TROIKA_PASSWORD");

@@ -9,8 +9,9 @@ use super::password_rule::check_pattern;
 /// The maximum length of every name in the log.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The name and the password of an administrator, for containers.
-pub(super) const USER_VARIABLES: [&str; 2] = ["TROIKA_USER", "TROIKA_PASSWORD"];
+/// The name, the password and the optional SecretKey of an administrator, for containers.
+pub(super) const USER_VARIABLES: [&str; 3] =
+    ["TROIKA_USER", "TROIKA_PASSWORD", "TROIKA_SECRET_KEY"];
 
 /// A user with a password, a signing secret, or both. Without them, only a TLS certificate can name
 /// the user.
@@ -23,10 +24,12 @@ pub struct UserConfig {
     pub secret_key: Option<SecretKey>,
     pub tags: Vec<String>,
     pub loopback_only: bool,
-    /// `None`: the user has full access to every virtual host.
+    /// `None`: the tags decide what a new user gets.
     pub permissions: Option<Vec<PermissionConfig>>,
-    /// The entry only gives first values, which commands can change for good.
+    /// The user outlasts the entry.
     pub initial: bool,
+    /// `TROIKA_USER` names the user.
+    pub is_of_environment: bool,
 }
 
 /// What a user may do in one virtual host, as regular expressions for names.
@@ -87,9 +90,8 @@ section! {
         /// The user can log in from this machine only.
         loopback_only: bool;
         /// Each entry names a `vhost`, and has the regular expressions `configure`, `write` and `read` for it.
-        permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("full access to every virtual host");
-        /// The entry only [creates the user](../operate/access.md#initial-users). A start undoes no command, and
-        /// applies only the values that you have changed.
+        permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("[by its tags](../operate/access.md#users-in-the-settings)");
+        /// The user [stays](../operate/access.md#initial-users) when you remove the entry.
         initial: bool;
     }
 }
@@ -126,6 +128,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             loopback_only,
             permissions,
             initial,
+            is_of_environment: false,
         })
     }
 }
@@ -141,11 +144,11 @@ impl UserConfig {
             loopback_only: false,
             permissions: None,
             initial: false,
+            is_of_environment: false,
         }
     }
 
-    /// The administrator whom two environment variables name. The password is also the secret key of
-    /// RocketMQ clients.
+    /// The administrator whom the environment names.
     pub(super) fn of_environment(
         environment: &[(String, String)],
     ) -> Result<Option<UserConfig>, ConfigError> {
@@ -157,13 +160,17 @@ impl UserConfig {
             let text = format!("{present} is set without {missing}");
             Err(ConfigError::Value(text))
         };
-        let [name, password] = USER_VARIABLES;
+        let [name, password, secret] = USER_VARIABLES;
+        // A compose file passes a variable on as empty if it is unset.
+        let secret_key = value(secret).filter(|key| !key.is_empty());
         match (value(name), value(password)) {
+            (None, None) if secret_key.is_some() => missing(secret, name),
             (None, None) => Ok(None),
             (Some(_), None) => missing(name, password),
             (None, Some(_)) => missing(password, name),
             (Some(name), Some(password)) => Ok(Some(UserConfig {
-                secret_key: Some(SecretKey(password.clone())),
+                secret_key: secret_key.cloned().map(SecretKey),
+                is_of_environment: true,
                 tags: vec!["administrator".into()],
                 ..UserConfig::new(name, password)
             })),

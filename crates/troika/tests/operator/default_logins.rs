@@ -1,16 +1,19 @@
-//! What secures RabbitMQ secures a server in its place, also after a restart.
+//! What commands take away stays away, with all files and also after a restart.
 
 use std::fs;
+use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use crate::control::json;
 use crate::default_passwords::troika;
 use crate::http::call;
 use crate::mq_scripts::send;
 use crate::server::{OperatorServer, command};
+use crate::waiting::dial;
 
 const LOGINS: [&str; 5] = [
     "guest:guest",
@@ -24,19 +27,21 @@ struct RunningServer {
     server: OperatorServer,
     api: SocketAddr,
     remoting: SocketAddr,
+    stomp: SocketAddr,
 }
 
 /// With this `rabbitmq.conf`, if it is not empty.
 fn start(dir: &Path, conf: &str, variables: &[(&str, &str)]) -> RunningServer {
     let mut command = command(dir);
     command.envs(variables.iter().copied());
+    command.env("TROIKA__LISTENERS__STOMP", "0");
     if !conf.is_empty() {
         fs::write(dir.join("rabbitmq.conf"), conf).unwrap();
         command.args(["--config", "rabbitmq.conf"]);
     }
     let mut server = OperatorServer::of(command, dir.join("log"));
     let line = server.line();
-    let [api, remoting] = ["management=", "remoting="].map(|name| {
+    let [api, remoting, stomp] = ["management=", "remoting=", "stomp="].map(|name| {
         let address = line.split_whitespace().find_map(|it| it.strip_prefix(name));
         address
             .unwrap_or_else(|| panic!("{}", server.log()))
@@ -47,6 +52,7 @@ fn start(dir: &Path, conf: &str, variables: &[(&str, &str)]) -> RunningServer {
         server,
         api,
         remoting,
+        stomp,
     }
 }
 
@@ -91,20 +97,115 @@ fn admin_and_anonymous_clients_end_with_guest() {
         (CONF, "rabbitmqctl delete_user guest", ""),
         (CONF, "rabbitmqctl change_password guest own", "guest:own"),
         (CONF, "definitions import guest.json", "guest:own"),
-        // Without RabbitMQ's settings, the operator may be one of ActiveMQ or RocketMQ.
-        ("", "rabbitmqctl delete_user guest", "admin:admin anonymous"),
+        ("", "rabbitmqctl delete_user guest", ""),
+        ("", "user password guest --password own", "guest:own"),
+        ("", "rabbitmqctl clear_password guest", ""),
+        ("", "definitions import disabled.json", ""),
+        (
+            "",
+            "rabbitmqctl set_user_tags guest; permission delete guest",
+            "",
+        ),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         let guest = r#"{"users": [{"name": "guest", "password": "own", "tags": "management"}]}"#;
         fs::write(dir.join("guest.json"), guest).unwrap();
+        let disabled = guest.replace(r#""own""#, r#""guest", "disabled": true"#);
+        fs::write(dir.join("disabled.json"), disabled).unwrap();
         let running = start(dir, conf, &[]);
         troika(dir, "rabbitmqctl add_user ann sesame");
         assert_eq!(running.logins(), "guest:guest admin:admin anonymous");
-        troika(dir, hardening);
+        for words in hardening.split("; ") {
+            troika(dir, words);
+        }
         assert_eq!(running.last_logins(), expected, "{hardening}");
         assert_eq!(start(dir, "", &[]).last_logins(), expected, "{hardening}");
     }
+}
+
+#[test]
+fn guest_takes_along_what_other_files_leave_open_but_not_what_a_setting_names() {
+    const XML: &str = "<beans><broker xmlns='http://activemq.apache.org/schema/core'/></beans>";
+    for (settings, expected) in [
+        ("activemq.file = 'activemq.xml'", [false, false]),
+        ("rocketmq.file = 'broker.conf'", [false, false]),
+        ("access.activemq_anonymous = true", [true, false]),
+        ("access.anonymous_networks = '127.0.0.0/8'", [true, true]),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        fs::write(dir.join("activemq.xml"), XML).unwrap();
+        fs::write(dir.join("broker.conf"), "brokerName = broker-a").unwrap();
+        fs::write(dir.join("troika.toml"), settings).unwrap();
+        let open = |it: &RunningServer| [admits_stomp(it.stomp), send(it.remoting) == Some(0)];
+        let running = start(dir, "", &[]);
+        assert_eq!(open(&running), [true; 2], "{settings}");
+        troika(dir, "user delete guest");
+        assert_eq!(open(&running), expected, "{settings}");
+        assert!(!running.last_logins().contains("admin"), "{settings}");
+        assert_eq!(open(&start(dir, "", &[])), expected, "{settings}");
+    }
+}
+
+fn admits_stomp(address: SocketAddr) -> bool {
+    let (mut stream, mut answer) = (dial(address), [0; 5]);
+    stream
+        .write_all(b"CONNECT\naccept-version:1.2\n\n\0")
+        .unwrap();
+    stream.read_exact(&mut answer).is_ok() && answer == *b"CONNE"
+}
+
+#[test]
+fn a_restart_keeps_a_new_password_wherever_the_user_is_configured() {
+    let variables = [("TROIKA_USER", "app"), ("TROIKA_PASSWORD", "first")];
+    for (settings, variables) in [
+        (
+            "[[users]]\nname = 'app'\npassword = 'first'\ntags = ['management']",
+            &[][..],
+        ),
+        (
+            "definitions.file = 'users.json'\naccess.default_users = false\naccess.anonymous_networks = []",
+            &[],
+        ),
+        ("", &variables),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let users = r#"{"users": [{"name": "app", "password": "first", "tags": "management"}]}"#;
+        fs::write(dir.join("users.json"), users).unwrap();
+        fs::write(dir.join("troika.toml"), settings).unwrap();
+        let running = start(dir, "", variables);
+        assert_eq!(running.logins(), "app:first");
+        assert_eq!(json(dir, "user list")[0]["has_secret_key"], false);
+        troika(dir, "rabbitmqctl change_password app own");
+        assert_eq!(running.last_logins(), "app:own");
+        assert_eq!(
+            start(dir, "", variables).last_logins(),
+            "app:own",
+            "{settings}"
+        );
+    }
+}
+
+#[test]
+fn a_former_administrator_enters_no_later_virtual_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _running = start(
+        dir,
+        "",
+        &[("TROIKA_USER", "app"), ("TROIKA_PASSWORD", "first")],
+    );
+    for words in [
+        "add_vhost early",
+        "set_user_tags app management",
+        "add_vhost late",
+    ] {
+        troika(dir, &format!("rabbitmqctl {words}"));
+    }
+    let listed = troika(dir, "rabbitmqctl -s list_user_permissions app");
+    assert_eq!(listed, "/\t.*\t.*\t.*\nearly\t.*\t.*\t.*\n");
 }
 
 #[test]

@@ -723,7 +723,8 @@ fn a_topic_keeps_its_offsets_and_those_of_its_groups() {
 fn a_virtual_host_gets_its_definitions_and_no_rights() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let config = "[[users]]\nname = 'ann'\npassword = 'sesame'\n";
+    // An administrator enters the restored virtual host, so its limits there must come back.
+    let config = "[[users]]\nname = 'ann'\npassword = 'sesame'\ntags = ['administrator']\n";
     fs::write(dir.join("troika.toml"), config).unwrap();
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();

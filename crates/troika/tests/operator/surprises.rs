@@ -36,12 +36,14 @@ fn a_start_names_the_definitions_that_it_puts_back() {
     let (log, mut server) = log_of_start("first");
     assert!(!is_named(&log), "{log}");
     done(dir, "user password ann --password aladdin");
+    done(dir, r#"policy set short ^o {"max-length":6}"#);
     done(dir, "queue delete orders");
     server.process.end();
 
     let (log, mut server) = log_of_start("second");
+    done(dir, "rabbitmqctl authenticate_user ann aladdin");
     for part in [
-        "definitions: users replaced count=1 names=[\"ann\"]",
+        "definitions: policies replaced count=1 names=[\"short in /\"]",
         "definitions: queues created again count=1 names=[\"orders in /\"]",
         "definitions.skip_if_unchanged",
     ] {

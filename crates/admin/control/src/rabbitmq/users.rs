@@ -11,7 +11,7 @@ use declarations::rocketmq::acl_entry::entry_line;
 use gateway::access::shown_topic_pattern;
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use server::setup::users::{is_built_in, origin_after_change, secret_after_change};
+use server::setup::users::{origin_after_change, secret_after_change};
 
 use super::limits::{shown, stored};
 use crate::restricting_tags;
@@ -127,11 +127,10 @@ impl UserDefinition {
             rule.check(secret)?;
             user.signing_secret = Some(broker::topology::SigningSecret::new(secret));
         }
-        // Definitions do not say who is restricted. A default user is restricted only for its password.
-        let is_restricted = |known: &UserSpec| {
-            known.loopback_only && (!is_built_in(known) || has_default_password(&user))
-        };
-        let is_restricted = known.is_some_and(is_restricted);
+        // Definitions do not say who is restricted. A restriction ends only with the default password that caused it.
+        let is_restricted = known.is_some_and(|known| {
+            known.loopback_only && (has_default_password(&user) || !has_default_password(known))
+        });
         user.loopback_only = self.name == LOOPBACK_USER || is_restricted;
         Ok(user)
     }

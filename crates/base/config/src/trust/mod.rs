@@ -83,6 +83,10 @@ pub struct TrustSources {
     pub(crate) written_access: WrittenAccess,
     /// `rocketmq.allowed_brokers` is written, and no default.
     has_allowed_brokers: bool,
+    /// Troika's own settings have `access.anonymous_networks`.
+    has_own_networks: bool,
+    /// Troika's own settings have `access.activemq_anonymous`.
+    has_own_activemq_anonymous: bool,
     /// The users whom the operator has written into `[[users]]` with `loopback_only`.
     local_users: Vec<String>,
     /// Trust does not open these listeners.
@@ -173,6 +177,8 @@ impl TrustSources {
         TrustSources {
             has_allowed_brokers: crate::keys::is_set(table, "rocketmq.allowed_brokers"),
             written_access: WrittenAccess::of(table),
+            has_own_networks: crate::keys::is_set(table, "access.anonymous_networks"),
+            has_own_activemq_anonymous: crate::keys::is_set(table, "access.activemq_anonymous"),
             local_users: names.map(String::from).collect(),
             ..TrustSources::default()
         }
@@ -193,6 +199,22 @@ impl ServerConfig {
             && !sources.has_activemq
             && !sources.has_rocketmq
             && !tags.any(|tag| tag == crate::activemq::CONSOLE_TAG)
+    }
+
+    /// Whether a setting names networks whose clients need no credentials. A `broker.conf` without access control
+    /// only implies some.
+    pub fn names_anonymous_networks(&self) -> bool {
+        let mut networks = self.access.anonymous_networks.iter().flatten();
+        let is_implied =
+            self.foreign.rocketmq_file.is_some() && !self.trust_sources.has_own_networks;
+        networks.next().is_some() && !is_implied
+    }
+
+    /// Whether ActiveMQ's clients need no password only because its file has no authentication plugin.
+    pub fn is_open_like_activemq(&self) -> bool {
+        self.access.activemq_anonymous
+            && self.access.default_users
+            && !self.trust_sources.has_own_activemq_anonymous
     }
 
     /// Whether `[[users]]` ends the default logins. The first users of a RocketMQ broker that checks nothing do not:

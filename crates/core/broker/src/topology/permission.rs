@@ -4,8 +4,8 @@
 //! permissions also restrict the binding and routing keys for one address. Front ends decide which
 //! operation needs which permission.
 //!
-//! Users of the configuration need no permissions: without a record, they have all of them in every
-//! namespace, also in later ones.
+//! Some users need no permissions: without a record, they have all of them in every namespace, also in
+//! later ones. The server allows that only for administrators.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -51,6 +51,23 @@ pub struct PermissionSpec {
 }
 
 impl PermissionSpec {
+    /// Permits all actions on all names in this namespace.
+    pub fn everything(user: impl Into<Arc<str>>, namespace: NamespaceId) -> PermissionSpec {
+        PermissionSpec {
+            namespace,
+            configure: ".*".into(),
+            write: ".*".into(),
+            read: ".*".into(),
+            ..PermissionSpec::new(user)
+        }
+    }
+
+    /// Whether it is like [`PermissionSpec::everything`].
+    pub fn permits_everything(&self) -> bool {
+        let patterns = [&*self.configure, &*self.write, &*self.read];
+        patterns == [".*"; 3] && self.rules.is_empty()
+    }
+
     /// Permits nothing but to enter the namespace.
     pub fn new(user: impl Into<Arc<str>>) -> PermissionSpec {
         PermissionSpec {

@@ -38,12 +38,7 @@ impl AclSubject {
                     ..empty
                 },
                 NamespaceAccess::Limited(permission) => permission.spec.clone(),
-                NamespaceAccess::Full => PermissionSpec {
-                    configure: ".*".into(),
-                    write: ".*".into(),
-                    read: ".*".into(),
-                    ..empty
-                },
+                NamespaceAccess::Full => PermissionSpec::everything(name, empty.namespace),
             },
         }
     }
@@ -83,14 +78,29 @@ impl AclSubject {
     /// not applied in part.
     pub fn changes_to(
         &self,
-        after: AclSubject,
+        mut after: AclSubject,
         topology: &Topology,
     ) -> Result<Vec<TopologyChange>, RefusalReason> {
         let (mut changes, name) = (Vec::new(), self.permission.user.clone());
         let has_permission = !after.permission.rules.is_empty() || after.patterns() != [""; 3];
+        // Only an administrator may do without a stored permission.
+        let was_free = self
+            .user
+            .iter()
+            .any(|it| has_tag(it) && !it.needs_permissions);
+        let demoted = after.user.as_mut().filter(|it| was_free && !has_tag(it));
+        let is_demoted = demoted.is_some();
+        if let Some(user) = demoted {
+            user.needs_permissions = true;
+        }
         if after.user != self.user {
-            let origin = self.user.as_ref().map(|user| user.origin);
-            if origin == Some(UserOrigin::Configuration) {
+            // The other default logins end with `guest`, which the operator's commands see to.
+            let is_guest = |it: &UserSpec| &*it.name == "guest" && it.loopback_only;
+            if self
+                .user
+                .iter()
+                .any(|it| it.origin == UserOrigin::Configuration || is_guest(it))
+            {
                 return Err(format!(
                     "user {} is built in or in the configuration: change it there, or with `troika user`",
                     quoted(&name)
@@ -101,7 +111,7 @@ impl AclSubject {
                 None => return Ok(vec![TopologyChange::DeleteUser { name }]),
             }
         }
-        if after.permission == self.permission {
+        if after.permission == self.permission && !is_demoted {
             return Ok(changes);
         }
         if after.permission.rules.len() > ACCESS_RULES_MAX {

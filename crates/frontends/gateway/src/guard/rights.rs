@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
-use broker::topology::RuledOperation;
+use broker::topology::{RuledOperation, UserOrigin};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
@@ -423,8 +423,18 @@ impl Rights {
             },
             (None, Some(user)) if user.has_stored_rights() => {
                 let access = cx.access.namespace_access(user, cx.names);
+                let has_full_access = match access {
+                    // Such a permission is what an entry without `permissions` gives.
+                    NamespaceAccess::Limited(permission) => {
+                        let origin = cx.topology.user(user.id()).map(|it| it.origin);
+                        origin == Some(UserOrigin::Configuration)
+                            && permission.spec.permits_everything()
+                    }
+                    NamespaceAccess::Full => true,
+                    NamespaceAccess::Refused => false,
+                };
                 AccessSummary {
-                    has_full_access: matches!(access, NamespaceAccess::Full),
+                    has_full_access,
                     is_refused: matches!(access, NamespaceAccess::Refused),
                     has_rules: !access.rules().is_empty(),
                     has_topic_permissions: cx.names.has_topic_permissions(user.id()),

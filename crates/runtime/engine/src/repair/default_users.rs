@@ -12,6 +12,8 @@ use store::Salvage;
 use crate::EngineError;
 
 const NAMES: [&str; 2] = ["guest", "admin"];
+/// The server's note of the configured users that it has created. With it, a lost one would count as deleted.
+const CONFIGURED: &str = "\0users/configured";
 
 pub(super) const NOTE: &str = "STORED USERS MAY BE LOST, like all else that only a checkpoint had. \
     The users \"guest\" and \"admin\" are deleted, because their default passwords could be back. \
@@ -23,6 +25,8 @@ pub(super) fn delete(salvage: &mut Salvage, node: &mut Node) -> Result<(), Engin
     for name in NAMES {
         Fact::Topology(TopologyFact::UserRemoved { name: name.into() }).encode(&mut facts);
     }
+    let name = CONFIGURED.into();
+    Fact::Topology(TopologyFact::ParameterRemoved { name }).encode(&mut facts);
     let stamp = salvage.take_index();
     let (index, time) = (stamp.index.number(), Millis(stamp.time.0));
     node.replay(Index(index), time, &mut std::iter::empty(), &facts)

@@ -38,9 +38,9 @@ use crate::net::tls::files::FileVersions;
 use crate::net::tls::revocation::REVOKED;
 use crate::setup::accounts::AccountChanges;
 use crate::setup::apply_changes::ApplyChanges;
-use crate::setup::initial_users::UserHistory;
 use crate::setup::node_config::in_default;
 use crate::setup::stored_settings;
+use crate::setup::user_entries::UserHistory;
 use crate::{setup::users, setup::vhosts};
 
 /// How often the files of certificates are compared.

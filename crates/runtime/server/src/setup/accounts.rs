@@ -29,10 +29,11 @@ use sha2::{Digest, Sha256};
 
 use crate::error::ServerError;
 use crate::setup::apply_changes::ApplyChanges;
+use crate::setup::note::SetupNote;
 use crate::setup::vhosts;
 
-/// A reserved parameter: the [`AccountRecord`], as JSON.
 pub(crate) const RECORD: &str = "\0users/accounts";
+const APPLIED: SetupNote<AccountRecord> = SetupNote::new(RECORD);
 
 /// What the files said when they were last applied.
 #[derive(Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -88,9 +89,7 @@ impl AccountChanges {
         config: &ServerConfig,
         files: &PlainAclConfig,
     ) -> Result<AccountChanges, ServerError> {
-        // Only this module writes it.
-        let before = topology.parameter(RECORD);
-        let before = before.and_then(|text| serde_json::from_str(text).ok());
+        let before = APPLIED.read(topology);
         if before.is_none() && files.files.is_empty() {
             return Ok(AccountChanges::default());
         }
@@ -132,8 +131,7 @@ impl AccountChanges {
 
 /// Whether the topology has accounts that end with their files.
 pub(crate) fn are_followed(topology: &Topology) -> bool {
-    let record = topology.parameter(RECORD);
-    let record = record.and_then(|text| serde_json::from_str::<AccountRecord>(text).ok());
+    let record = APPLIED.read(topology);
     record.is_some_and(|it| it.is_followed && !it.accounts.is_empty())
 }
 
@@ -283,14 +281,7 @@ impl AccountPlan<'_> {
     }
 
     fn finish(mut self) -> AccountChanges {
-        let note = |record: &AccountRecord| {
-            let value = serde_json::to_string(record).expect("plain data").into();
-            let name = RECORD.into();
-            (
-                NamespaceId::DEFAULT,
-                TopologyChange::SetParameter { name, value },
-            )
-        };
+        let note = |record: &AccountRecord| (NamespaceId::DEFAULT, APPLIED.set(record));
         if self.before.is_none() {
             // After an interruption, the users that are half made must not count as those of commands.
             let first = AccountRecord {

@@ -1,48 +1,75 @@
-//! On a server that is set up like RabbitMQ, the other default logins end with `guest`.
+//! The other default logins end with `guest`.
 //!
-//! RabbitMQ has one default login, and its clients without a login are that user. So its operators secure a server by
-//! deleting `guest` or changing its password. Troika also has ActiveMQ's `admin`, and anonymous clients on loopback.
-//! It then deletes the first, and logs a mark that refuses the second. The mark outlasts RabbitMQ's files and
+//! Operators secure a server by taking `guest` away. Troika also has ActiveMQ's `admin`, and clients without
+//! credentials. It then deletes the first, and logs a mark that refuses the second. The mark outlasts all files and
 //! variables, and reaches all members of a cluster.
 //!
-//! Networks that `access.anonymous_networks` names are no default, and remove the mark.
+//! The mark also closes what another broker's file leaves open because it has no access control. Settings that name
+//! anonymous clients are no default, and stay in effect.
 
-use broker::node::MACHINE_VERSION_THIRD;
-use broker::topology::{Topology, TopologyChange};
+use broker::topology::{Topology, TopologyChange, UserOrigin};
 use config::{ServerConfig, password};
+use declarations::rocketmq::acl_decision::{has_tag, is_administrator};
 
 use crate::mailbox::{ControlHandle, LoopEnded, LoopView, WithView};
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::node_config::in_default;
-use crate::setup::users::{ADMINISTRATOR, is_built_in};
+use crate::setup::note::SetupNote;
+use crate::setup::users::{DEFAULT_USERS, confinement, has_default_password, is_built_in};
 
 pub(super) const GUEST: &str = "guest";
 pub(super) const ADMIN: &str = "admin";
-/// A reserved parameter.
 pub(crate) const MARK: &str = "\0users/secured";
+pub(crate) const ACTIVEMQ_MARK: &str = "\0users/secured-activemq";
+pub(super) const SECURED: SetupNote<bool> = SetupNote::new(MARK);
+/// `access.activemq_anonymous` is only a default. A follower cannot tell that from the shared settings.
+const ACTIVEMQ_SECURED: SetupNote<bool> = SetupNote::new(ACTIVEMQ_MARK);
 
 /// What the configuration says about the default logins.
 #[derive(Clone, Copy)]
 pub(super) struct DefaultLogins {
-    end_with_guest: bool,
+    absent_guest: AbsentGuest,
     has_own_networks: bool,
+    is_open_like_activemq: bool,
+    has_admin_entry: bool,
+}
+
+/// What it means if a start finds no open `guest`.
+#[derive(Clone, Copy)]
+enum AbsentGuest {
+    /// RabbitMQ's settings, whose clients without a login are that user.
+    Secures,
+    /// The settings would create `guest`, so a command has taken it away.
+    WasTaken,
+    /// The same, if one of the default users is left. The files of ActiveMQ and RocketMQ may have had access control.
+    MayBeTaken,
+    /// The settings have users of their own, and decide about anonymous clients.
+    IsReplaced,
 }
 
 /// Whether clients need credentials where the defaults would admit them without.
 pub fn is_secured(topology: &Topology) -> bool {
-    topology.parameter(MARK).is_some()
+    SECURED.exists(topology)
 }
 
-/// Whether `guest` logs in with its default password. A slow hash is that of a password that somebody has chosen.
+/// Whether that also holds for the clients that an `activemq.xml` without an authentication plugin admits.
+pub(crate) fn is_activemq_secured(topology: &Topology) -> bool {
+    is_secured(topology) && ACTIVEMQ_SECURED.exists(topology)
+}
+
+/// Whether `guest` logs in with its default password, and may do anything. A slow hash is that of a password that
+/// somebody has chosen.
 pub(super) fn has_open_guest(topology: &Topology) -> bool {
     topology.user(GUEST).is_some_and(|guest| {
         !guest.is_disabled
             && !password::is_slow(&guest.password_hash)
             && password::verify(GUEST.as_bytes(), &guest.password_hash)
+            && (has_tag(guest) || topology.admits_anywhere(guest))
     })
 }
 
-/// Runs a command that changes users, and then ends the default logins if it has ended `guest`.
+/// Runs a command that changes users. Then it ends the default logins if the command has ended `guest`, and
+/// keeps a former administrator out of later virtual hosts.
 pub fn after_command<T, E: From<LoopEnded>>(
     mut handle: &ControlHandle,
     command: impl FnOnce() -> Result<T, E>,
@@ -52,16 +79,14 @@ pub fn after_command<T, E: From<LoopEnded>>(
         (DefaultLogins::of(view.config), has_open_guest(topology))
     }))?;
     let result = command();
-    if logins.end_with_guest {
-        let changes = logins.changes(&handle.take_topology()?, had_guest);
-        if !changes.is_empty() {
-            for refusal in handle
-                .apply(in_default(changes))?
-                .into_iter()
-                .filter_map(Result::err)
-            {
-                tracing::error!("the default logins have not ended with guest: {refusal}");
-            }
+    let topology = handle.take_topology()?;
+    let mut ending = logins.changes(&topology, had_guest);
+    // This member's file may not be in effect, so it must open nothing.
+    ending.retain(|change| !matches!(change, TopologyChange::DeleteParameter { .. }));
+    let changes = [confinement(&topology), in_default(ending)].concat();
+    if !changes.is_empty() {
+        for refusal in handle.apply(changes)?.into_iter().filter_map(Result::err) {
+            tracing::error!("access that should end with this command remains: {refusal}");
         }
     }
     result
@@ -69,40 +94,71 @@ pub fn after_command<T, E: From<LoopEnded>>(
 
 impl DefaultLogins {
     pub fn of(config: &ServerConfig) -> DefaultLogins {
-        let mut users = config.users.iter();
-        let networks = config.access.anonymous_networks.as_ref();
+        let (users, files) = (&config.users, &config.foreign);
+        let has_default_user = users.iter().any(|it| it.initial && it.password.is_some());
+        let absent_guest = if config.stands_in_for_rabbitmq() || has_default_user {
+            AbsentGuest::Secures
+        } else if config.has_own_users() || !config.access.default_users {
+            AbsentGuest::IsReplaced
+        } else if files.activemq_file.is_some() || files.rocketmq_file.is_some() {
+            AbsentGuest::MayBeTaken
+        } else {
+            AbsentGuest::WasTaken
+        };
         DefaultLogins {
-            end_with_guest: config.stands_in_for_rabbitmq()
-                || users.any(|user| user.initial && user.password.is_some()),
-            has_own_networks: networks.is_some_and(|networks| !networks.is_empty()),
+            absent_guest,
+            has_own_networks: config.names_anonymous_networks(),
+            is_open_like_activemq: config.is_open_like_activemq(),
+            has_admin_entry: users.iter().any(|it| it.name == ADMIN),
         }
     }
 
-    /// `had_guest`: a command has just ended `guest`. Otherwise its operators may have used `admin` ever since, so that
-    /// stays while it is the only administrator.
+    /// `had_guest`: `guest` was open before this command. Otherwise its operators may have used `admin` ever since, so
+    /// that stays while it is the only administrator.
     pub fn changes(self, topology: &Topology, had_guest: bool) -> Vec<TopologyChange> {
-        let mut changes = Vec::new();
-        let has_ended = self.end_with_guest && !has_open_guest(topology);
-        if has_ended && has_admin(topology) && (had_guest || has_own_administrator(topology)) {
+        let has_ended = self.has_ended(topology, had_guest);
+        let is_closed = (has_ended || is_secured(topology)) && !self.has_own_networks;
+        let marks = [
+            ACTIVEMQ_SECURED.switch(topology, is_closed && self.is_open_like_activemq),
+            SECURED.switch(topology, is_closed),
+        ];
+        let mut changes = Vec::from_iter(marks.into_iter().flatten());
+        let ends_admin = topology.user(ADMIN).is_some_and(|admin| {
+            if had_guest {
+                // After an import of the server's own definitions, it is no longer built in.
+                return has_default_password(admin);
+            }
+            is_built_in(admin) && has_own_administrator(topology)
+        });
+        if has_ended && ends_admin && !self.has_admin_entry {
             changes.push(TopologyChange::DeleteUser { name: ADMIN.into() });
-        }
-        let is_new = topology
-            .user(GUEST)
-            .is_some_and(|it| is_built_in(it) && !it.is_disabled);
-        let (name, value) = (MARK.into(), "true".into());
-        let can_mark = topology.require_version(MACHINE_VERSION_THIRD, "the mark");
-        if self.has_own_networks || is_new {
-            changes
-                .extend(is_secured(topology).then_some(TopologyChange::DeleteParameter { name }));
-        } else if has_ended && !is_secured(topology) && can_mark.is_ok() {
-            changes.push(TopologyChange::SetParameter { name, value });
         }
         changes
     }
 
+    fn has_ended(self, topology: &Topology, had_guest: bool) -> bool {
+        // Then the file of this member is not the one in effect.
+        let has_configured = || {
+            let mut users = topology.users();
+            users.any(|it| it.origin == UserOrigin::Configuration && !is_built_in(it))
+        };
+        let is_left = |name| topology.user(name).is_some_and(|it| it.loopback_only);
+        !has_open_guest(topology)
+            && (had_guest
+                || match self.absent_guest {
+                    AbsentGuest::Secures => true,
+                    AbsentGuest::WasTaken => topology.has_had_users() && !has_configured(),
+                    AbsentGuest::MayBeTaken => {
+                        DEFAULT_USERS.into_iter().any(is_left) && !has_configured()
+                    }
+                    AbsentGuest::IsReplaced => false,
+                })
+    }
+
     /// For a server on which `admin` has outlasted `guest`.
     pub fn warning(self, topology: &Topology) -> Option<String> {
-        let stays = self.end_with_guest && !has_open_guest(topology) && has_admin(topology);
+        let has_admin = topology.user(ADMIN).is_some_and(|admin| is_built_in(admin));
+        let stays = has_admin && self.has_ended(topology, false);
         (stays && !has_own_administrator(topology)).then(|| {
             "user admin keeps its default password until another user has the tag administrator"
                 .into()
@@ -110,15 +166,7 @@ impl DefaultLogins {
     }
 }
 
-fn has_admin(topology: &Topology) -> bool {
-    topology.user(ADMIN).is_some_and(|admin| is_built_in(admin))
-}
-
 fn has_own_administrator(topology: &Topology) -> bool {
-    topology.users().any(|user| {
-        *user.name != *ADMIN
-            && !user.is_disabled
-            && !user.password_hash.is_empty()
-            && user.tags.iter().any(|tag| **tag == *ADMINISTRATOR)
-    })
+    let mut users = topology.users();
+    users.any(|it| *it.name != *ADMIN && !it.password_hash.is_empty() && is_administrator(it))
 }

@@ -14,8 +14,8 @@ use crate::mailbox::ControlHandle;
 use crate::setup::accounts::AccountChanges;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::default_logins::after_command;
-use crate::setup::initial_users::{UserHistory, audited_changes};
 use crate::setup::node_config::{configured_changes, in_default};
+use crate::setup::user_entries::{UserHistory, audited_changes};
 use crate::setup::vhosts;
 
 /// Imports the definitions file of the configuration. Returns the virtual hosts whose tracing is to be

@@ -6,12 +6,13 @@ pub mod default_logins;
 pub(crate) mod deletion_at_start;
 pub mod earlier_data;
 pub mod engine_settings;
-pub mod initial_users;
 pub(crate) mod lead_setup;
 pub(crate) mod node_config;
+mod note;
 pub(crate) mod routing_rules;
 pub mod stored_policy;
 pub(crate) mod stored_settings;
+pub mod user_entries;
 pub mod users;
 pub mod vhosts;
 
@@ -20,7 +21,7 @@ pub const LAST_BACKUP: &str = "\0backups/completed";
 
 /// The reserved parameters in which the server notes its setup and its backups. They are neither data nor a
 /// change to audit.
-pub(crate) const NOTES: [&str; 10] = [
+pub(crate) const NOTES: [&str; 12] = [
     LAST_BACKUP,
     accounts::RECORD,
     deletion_at_start::JOBS_MARK,
@@ -28,7 +29,9 @@ pub(crate) const NOTES: [&str; 10] = [
     earlier_data::MARK,
     earlier_data::RABBITMQ_MARK,
     earlier_data::ROCKETMQ_MARK,
-    initial_users::RECORD,
+    user_entries::INITIAL_RECORD,
+    user_entries::OWNED_RECORD,
     default_logins::MARK,
+    default_logins::ACTIVEMQ_MARK,
     vhosts::RECORD,
 ];

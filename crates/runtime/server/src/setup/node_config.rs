@@ -15,7 +15,7 @@ use crate::error::ServerError;
 use crate::lifecycle::startup_lock::check_users;
 use crate::parts::CheckDefinitions;
 use crate::setup::apply_changes::ApplyChanges;
-use crate::setup::initial_users::UserHistory;
+use crate::setup::user_entries::UserHistory;
 use crate::setup::{accounts, stored_settings};
 use crate::{setup::users, setup::vhosts};
 

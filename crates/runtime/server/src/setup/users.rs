@@ -1,12 +1,12 @@
 //! Creates, changes and removes users at start, as the configuration requires.
 //!
-//! Users are part of the topology, one set for all protocols. Users from the configuration and the
-//! default users are marked. A start updates only these, and never users that were created at run
-//! time, unless the configuration contains them. A default user that was changed counts as created
-//! at run time. But while it has its password, it ends with the first configured user.
+//! Users are part of the topology, one set for all protocols. The default users, and those that an entry of the
+//! configuration owns, are marked by their origin. A start deletes only these. A default user with a new password
+//! counts as created at run time.
 //!
-//! [`initial_users`] has the entries that only give first values, and [`default_logins`](super::default_logins) what
-//! ends with `guest`.
+//! Invariant: only an administrator enters a virtual host without a stored permission. See [`confinement`].
+//!
+//! [`user_entries`] applies the entries, and [`default_logins`](super::default_logins) has what ends with `guest`.
 
 use std::cell::OnceCell;
 use std::collections::HashSet;
@@ -17,24 +17,32 @@ use broker::id::NamespaceId;
 use broker::topology::{
     NamespaceAccess, PermissionSpec, SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec,
 };
-use config::activemq::CONSOLE_TAG;
+use config::activemq::{ACTIVEMQ_ONLY_TAG, CONSOLE_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
 use config::password::PasswordHashing;
 use config::trust::TrustedNetwork;
 use config::{PasswordConfig, PasswordRule, PermissionConfig, ServerConfig, UserConfig, password};
+use declarations::rocketmq::acl_decision::{ADMINISTRATOR, has_tag};
 
 use crate::auth::access::{ActivemqAnonymous, Anonymous};
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, WithView};
 use crate::setup::apply_changes::ApplyChanges;
-use crate::setup::default_logins::{ADMIN, DefaultLogins, GUEST};
-use crate::setup::initial_users::{self, InitialUsers, UserHistory, is_initial};
+use crate::setup::default_logins::{ADMIN, DefaultLogins, GUEST, SECURED, is_secured};
 use crate::setup::node_config::in_default;
+use crate::setup::user_entries::{self, UserEntries, UserHistory};
 
 /// Users that a new server has if the configuration has none. The password is the name, and they are
 /// restricted to loopback. The guides of RabbitMQ and ActiveMQ use them.
 pub(crate) const DEFAULT_USERS: [&str; 2] = [GUEST, ADMIN];
-pub(super) const ADMINISTRATOR: &str = "administrator";
+/// The tags that let a user do more than watch.
+const ACTING_TAGS: [&str; 5] = [
+    ADMINISTRATOR,
+    "policymaker",
+    "impersonator",
+    CONSOLE_TAG,
+    ACTIVEMQ_ONLY_TAG,
+];
 
 /// The changes that make the users match the configuration.
 #[derive(Default)]
@@ -43,6 +51,7 @@ pub struct UserChanges {
     pub users: Vec<TopologyChange>,
     /// With the name of the user. Only a topology with their virtual hosts can turn them into changes.
     permissions: Vec<(String, PermissionConfig)>,
+    revocations: Vec<(NamespaceId, TopologyChange)>,
     /// These follow from the others, so an interrupted start repeats all.
     notes: Vec<TopologyChange>,
     warnings: Vec<String>,
@@ -60,9 +69,17 @@ impl UserChanges {
         for warning in &self.warnings {
             tracing::warn!("{warning}");
         }
-        let listed = self.permissions.iter().map(|(user, it)| (&**user, it));
-        let permissions = missing_permissions(topology, listed);
-        [in_default(self.users), permissions, in_default(self.notes)].concat()
+        let grants = self.permissions.iter().filter_map(|(user, listed)| {
+            let spec = listed_permission(topology, user, listed)?;
+            let names = topology.scope(spec.namespace);
+            let (spec, access) = (names.with_kept_rules(spec), names.access(user));
+            let is_set = matches!(access, NamespaceAccess::Limited(known) if known.spec == spec);
+            (!is_set).then_some((spec.namespace, TopologyChange::SetPermission(spec)))
+        });
+        let (users, notes) = (in_default(self.users), in_default(self.notes));
+        let mut changes = [users, self.revocations, grants.collect(), notes].concat();
+        changes.extend(confinement(&changed(topology, changes.clone())));
+        changes
     }
 
     pub(super) fn set(&mut self, known: Option<&UserSpec>, user: UserSpec) {
@@ -76,23 +93,15 @@ impl UserChanges {
         users.any(|it| matches!(it, TopologyChange::SetUser(user) if *user.name == *name))
     }
 
-    /// Makes a user that belongs to the commands from all values of an entry.
-    pub(super) fn create(&mut self, entry: &UserConfig, hash: &str, known: Option<&UserSpec>) {
-        let origin = UserOrigin::Runtime;
-        self.set(
-            known,
-            UserSpec {
-                origin,
-                ..spec(entry, hash, known)
-            },
-        );
-        self.grant(entry);
-    }
-
-    pub(super) fn grant(&mut self, entry: &UserConfig) {
-        let listed = entry.permissions.iter().flatten();
+    pub(super) fn grant(&mut self, entry: &UserConfig, is_due: impl Fn(&PermissionConfig) -> bool) {
+        let listed = entry.permissions.iter().flatten().filter(|it| is_due(it));
         let listed = listed.map(|it| (entry.name.clone(), it.clone()));
         self.permissions.extend(listed);
+    }
+
+    pub(super) fn revoke(&mut self, name: &str, namespace: NamespaceId) {
+        let change = TopologyChange::DeletePermission { user: name.into() };
+        self.revocations.push((namespace, change));
     }
 
     pub(super) fn delete(&mut self, name: &str) {
@@ -108,17 +117,23 @@ impl UserChanges {
         self.warnings.push(warning);
     }
 
-    /// Adds the initial users, and then what ends with `guest`.
-    fn complete(mut self, initial: &InitialUsers<'_>) -> Result<UserChanges, ServerError> {
-        initial.plan(&mut self)?;
-        let mut after = initial.topology.clone();
-        // The real topology reports what it refuses.
-        let Ok(_) = ApplyChanges::apply(&mut after, in_default(self.users.clone()));
-        let logins = DefaultLogins::of(initial.config);
+    /// Adds the entries, and then what ends with `guest`.
+    fn complete(mut self, entries: &UserEntries<'_>) -> Result<UserChanges, ServerError> {
+        entries.plan(&mut self)?;
+        let planned = in_default([self.users.clone(), self.notes.clone()].concat());
+        let after = changed(entries.topology, planned);
+        let logins = DefaultLogins::of(entries.config);
         self.notes.extend(logins.changes(&after, false));
         self.warnings.extend(logins.warning(&after));
         Ok(self)
     }
+}
+
+/// A copy of the topology with these changes. The real one reports what it refuses.
+fn changed(topology: &Topology, changes: Vec<(NamespaceId, TopologyChange)>) -> Topology {
+    let mut copy = topology.clone();
+    let Ok(_) = ApplyChanges::apply(&mut copy, changes);
+    copy
 }
 
 impl DefinedUsers<'_> {
@@ -151,12 +166,9 @@ impl DefinedUsers<'_> {
     }
 }
 
-/// The default users that must exist. They are created at the first start, and when the last user of
-/// the configuration is removed from it. Those that an operator deleted or changed are left alone.
-fn default_users(
-    topology: &Topology,
-    defined: &DefinedUsers<'_>,
-) -> Result<Vec<UserConfig>, ServerError> {
+/// The default users that must exist. They are created at the first start, and when the last user of the configuration
+/// is removed from a server that is not secured. Those that an operator deleted or changed are left alone.
+fn default_users(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'static str> {
     let is_configured = |user: &UserSpec| user.origin == UserOrigin::Configuration;
     let is_default = |user: &UserSpec| {
         is_configured(user) && user.loopback_only && DEFAULT_USERS.contains(&&*user.name)
@@ -164,23 +176,27 @@ fn default_users(
     let mut users = topology.users();
     let is_new = match topology.user_count() {
         0 => !topology.has_had_users(),
-        _ => users.all(|user| is_configured(user) && !is_default(user)),
+        _ => !is_secured(topology) && users.all(|user| is_configured(user) && !is_default(user)),
     };
     let exists = |name: &&str| topology.user(name).is_some_and(|user| is_default(user));
     let wanted = DEFAULT_USERS.into_iter();
     wanted
         .filter(|name| exists(name) || (is_new && defined.is_empty()))
         .filter(|name| !defined.displace(name))
-        .map(|name| default_user(topology, name))
         .collect()
 }
 
 /// Whether the server created this user, and it still has its default password. Its tags and limits
 /// may have been changed.
 pub fn is_built_in(user: &UserSpec) -> bool {
+    (!user.needs_permissions || user.origin == UserOrigin::Configuration)
+        && has_default_password(user)
+}
+
+/// Whether this is `guest` or `admin` with the password and the restriction of a new server.
+pub(super) fn has_default_password(user: &UserSpec) -> bool {
     DEFAULT_USERS.contains(&&*user.name)
         && user.loopback_only
-        && !user.needs_permissions
         && !password::is_slow(&user.password_hash)
         && password::verify(user.name.as_bytes(), &user.password_hash)
 }
@@ -191,7 +207,7 @@ pub(crate) fn has_default_secret(user: &UserSpec) -> bool {
     DEFAULT_USERS.contains(&&*user.name) && secret.is_some_and(|it| *it.reveal() == *user.name)
 }
 
-/// The origin of a user after a change at run time. A configured one still ends with its entry.
+/// The origin of a user that gets a new password, or is imported. A configured one still ends with its entry.
 pub fn origin_after_change(known: &UserSpec) -> UserOrigin {
     match is_built_in(known) {
         true => UserOrigin::Runtime,
@@ -278,16 +294,10 @@ pub fn changes(
 ) -> Result<UserChanges, ServerError> {
     let defined = &DefinedUsers::of(config);
     let has_default_users = !config.has_own_users() && config.access.default_users;
-    let mut wanted = config.users.clone();
-    if has_default_users {
-        let is_free = |user: &UserConfig| config.users.iter().all(|it| it.name != user.name);
-        wanted.extend(
-            default_users(topology, defined)?
-                .into_iter()
-                .filter(is_free),
-        );
-    }
-    let names: HashSet<&str> = wanted.iter().map(|user| &*user.name).collect();
+    let mut names: HashSet<&str> = config.users.iter().map(|user| &*user.name).collect();
+    let mut defaults = default_users(topology, defined);
+    defaults.retain(|name| has_default_users && !names.contains(name));
+    names.extend(defaults.iter().copied());
     let is_replaced = |user: &UserSpec| {
         user.origin == UserOrigin::Configuration
             || (is_built_in(user) && (!has_default_users || defined.displace(&user.name)))
@@ -298,14 +308,17 @@ pub fn changes(
             changes.delete(&user.name);
         }
     }
-    for user in wanted.iter().filter(|user| !is_initial(topology, user)) {
-        let known = topology.user(&user.name).map(|known| &**known);
-        let known_hash = known.map(|known| &*known.password_hash);
-        let hash = password_hash(user, known_hash, config.access.password_hashing)?;
-        changes.set(known, spec(user, &hash, known));
-        changes.grant(user);
+    for name in defaults {
+        let known = topology.user(name).map(|known| &**known);
+        if !known.is_some_and(is_built_in) {
+            changes.set(known, default_user(name)?);
+        }
     }
-    changes.complete(&InitialUsers {
+    if changes.sets(GUEST) && !topology.has_had_users() {
+        // RabbitMQ's settings have secured it while it had no user at all.
+        changes.notes.extend(SECURED.switch(topology, false));
+    }
+    changes.complete(&UserEntries {
         topology,
         config,
         history,
@@ -315,7 +328,7 @@ pub fn changes(
 
 /// Whether [`amendments`] has anything to do. Computes no slow hash.
 pub(crate) fn need_amendments(topology: &Topology, config: &ServerConfig) -> bool {
-    initial_users::lack_record(topology, config)
+    user_entries::lack_record(topology, config)
         || !DefaultLogins::of(config)
             .changes(topology, false)
             .is_empty()
@@ -323,7 +336,7 @@ pub(crate) fn need_amendments(topology: &Topology, config: &ServerConfig) -> boo
 }
 
 /// For a cluster that has this configuration in effect: what an earlier release has left undone when it applied it, or
-/// what other definitions require. Unlike [`changes`], it resets no user.
+/// what other definitions require. It takes each difference between a user and its entry for a command.
 pub(crate) fn amendments(
     topology: &Topology,
     config: &ServerConfig,
@@ -333,7 +346,7 @@ pub(crate) fn amendments(
     for name in displaced(topology, defined) {
         changes.delete(name);
     }
-    changes.complete(&InitialUsers {
+    changes.complete(&UserEntries {
         topology,
         config,
         history,
@@ -349,38 +362,70 @@ fn displaced(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'static st
         .collect()
 }
 
-/// The permissions that the configuration lists and the topology lacks. Their virtual hosts must exist.
-pub fn permissions(
-    topology: &Topology,
-    config: &ServerConfig,
-) -> Vec<(NamespaceId, TopologyChange)> {
-    let listed = config.users.iter().flat_map(|user| {
-        let permissions = user.permissions.iter().flatten();
-        permissions.map(|permission| (&*user.name, permission))
-    });
-    missing_permissions(topology, listed)
+/// Gives each user that needs no permission, and is no administrator, stored permissions for the virtual hosts that it
+/// can enter now. Such a user is new, has lost the tag, or comes from release 0.6.0 or earlier.
+pub(crate) fn confinement(topology: &Topology) -> Vec<(NamespaceId, TopologyChange)> {
+    let mut changes = Vec::new();
+    for user in topology.users() {
+        if user.needs_permissions || has_tag(user) {
+            continue;
+        }
+        for id in topology.namespaces().map(|namespace| namespace.id) {
+            if let NamespaceAccess::Full = topology.scope(id).access(&user.name) {
+                let spec = PermissionSpec::everything(Arc::clone(&user.name), id);
+                changes.push((id, TopologyChange::SetPermission(spec)));
+            }
+        }
+        let mut confined = UserSpec::clone(user);
+        confined.needs_permissions = true;
+        if is_built_in(user) {
+            confined.origin = UserOrigin::Configuration;
+        }
+        changes.push((NamespaceId::DEFAULT, TopologyChange::SetUser(confined)));
+    }
+    changes
 }
 
-/// Other permissions that the users have got at run time stay.
-fn missing_permissions<'a>(
+/// The permissions that the entries give to new users in the virtual hosts of this topology.
+pub(crate) fn permissions(topology: &Topology, config: &ServerConfig) -> Vec<PermissionSpec> {
+    let mut given = Vec::new();
+    for entry in &config.users {
+        let name = &*entry.name;
+        if let Some(listed) = &entry.permissions {
+            given.extend(
+                listed
+                    .iter()
+                    .filter_map(|it| listed_permission(topology, name, it)),
+            );
+        } else if !only_watches(entry) && !entry.tags.iter().any(|tag| tag == ADMINISTRATOR) {
+            given.extend(
+                topology
+                    .namespaces()
+                    .map(|it| PermissionSpec::everything(name, it.id)),
+            );
+        }
+    }
+    given
+}
+
+/// `None` if its virtual host does not exist.
+fn listed_permission(
     topology: &Topology,
-    listed: impl Iterator<Item = (&'a str, &'a PermissionConfig)>,
-) -> Vec<(NamespaceId, TopologyChange)> {
-    let missing = listed.filter_map(|(user, listed)| {
-        let namespace = topology.namespace(&listed.vhost)?.id;
-        let spec = PermissionSpec {
-            namespace,
-            configure: listed.configure.as_str().into(),
-            write: listed.write.as_str().into(),
-            read: listed.read.as_str().into(),
-            ..PermissionSpec::new(user)
-        };
-        let spec = topology.scope(namespace).with_kept_rules(spec);
-        let access = topology.scope(namespace).access(user);
-        let is_set = matches!(access, NamespaceAccess::Limited(known) if known.spec == spec);
-        (!is_set).then_some((namespace, TopologyChange::SetPermission(spec)))
-    });
-    missing.collect()
+    user: &str,
+    listed: &PermissionConfig,
+) -> Option<PermissionSpec> {
+    Some(PermissionSpec {
+        namespace: topology.namespace(&listed.vhost)?.id,
+        configure: listed.configure.as_str().into(),
+        write: listed.write.as_str().into(),
+        read: listed.read.as_str().into(),
+        ..PermissionSpec::new(user)
+    })
+}
+
+fn only_watches(entry: &UserConfig) -> bool {
+    let acts = |tag: &String| ACTING_TAGS.contains(&&**tag) || tag.starts_with(GROUP_TAG_PREFIX);
+    entry.tags.iter().any(|tag| tag == "monitoring") && !entry.tags.iter().any(acts)
 }
 
 /// The administrators in this node's own `[[users]]`. A node that has no stored users checks logins against these.
@@ -427,19 +472,11 @@ impl LoopQuery for TakePasswordRule {
 }
 
 /// A slow hash would protect nothing, because everybody knows the password, and delay the start.
-fn default_user(topology: &Topology, name: &str) -> Result<UserConfig, ServerError> {
-    let password = name.as_bytes();
-    let known = topology.user(name).map(|known| &*known.password_hash);
-    let is_kept = |hash: &&str| !password::is_slow(hash) && password::verify(password, hash);
-    let hash = match known.filter(is_kept) {
-        Some(hash) => hash.to_owned(),
-        None => password::fast_hash(password)?,
-    };
-    Ok(UserConfig {
-        password: Some(PasswordConfig::Hash(hash)),
+fn default_user(name: &str) -> Result<UserSpec, ServerError> {
+    Ok(UserSpec {
         tags: vec![ADMINISTRATOR.into()],
         loopback_only: true,
-        ..UserConfig::new(name, name)
+        ..UserSpec::configured(name, &password::fast_hash(name.as_bytes())?)
     })
 }
 
@@ -480,13 +517,16 @@ pub(super) fn tags(user: &UserConfig) -> Vec<Arc<str>> {
     user.tags.iter().map(|tag| tag.as_str().into()).collect()
 }
 
-/// Converts a user for the topology. Limits are set at run time only.
-fn spec(user: &UserConfig, password_hash: &str, known: Option<&UserSpec>) -> UserSpec {
+/// Converts a user for the topology. The limits and restrictions that commands have set stay.
+pub(super) fn spec(user: &UserConfig, password_hash: &str, known: Option<&UserSpec>) -> UserSpec {
     UserSpec {
         signing_secret: signing_secret(user),
         tags: tags(user),
         loopback_only: user.loopback_only,
-        needs_permissions: user.permissions.is_some(),
+        needs_permissions: user.permissions.is_some()
+            || only_watches(user)
+            || known.is_some_and(|known| known.needs_permissions),
+        is_disabled: known.is_some_and(|known| known.is_disabled),
         connections_max: known.and_then(|known| known.connections_max),
         channels_max: known.and_then(|known| known.channels_max),
         ..UserSpec::configured(&user.name, password_hash)
@@ -495,13 +535,15 @@ fn spec(user: &UserConfig, password_hash: &str, known: Option<&UserSpec>) -> Use
 
 #[cfg(test)]
 mod tests {
-    use broker::topology::{TopologyFact, TopologyLimits};
+    use broker::topology::TopologyFact;
 
     use super::*;
     use config::SecretKey;
 
     fn empty() -> Topology {
-        Topology::new(&[], |_| None, TopologyLimits::default())
+        broker::node::Node::new(engine::node_config())
+            .topology()
+            .clone()
     }
 
     /// Starts with these users and returns the changes.
@@ -511,20 +553,15 @@ mod tests {
             users: configured.to_vec(),
             ..ServerConfig::default()
         };
-        for change in changes(topology, &config, UserHistory::NONE).unwrap().users {
-            let fact = match change {
-                TopologyChange::SetUser(spec) => {
-                    told.push(format!("+{}", spec.name));
-                    TopologyFact::UserSet(spec)
-                }
-                TopologyChange::DeleteUser { name } => {
-                    told.push(format!("-{name}"));
-                    TopologyFact::UserRemoved { name }
-                }
+        let planned = changes(topology, &config, UserHistory::NONE).unwrap();
+        for change in &planned.users {
+            match change {
+                TopologyChange::SetUser(spec) => told.push(format!("+{}", spec.name)),
+                TopologyChange::DeleteUser { name } => told.push(format!("-{name}")),
                 other => panic!("{other:?} is not about a user"),
-            };
-            topology.apply(&fact);
+            }
         }
+        *topology = changed(topology, planned.in_order(topology));
         told
     }
 

@@ -10,14 +10,15 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
-use broker::node::MACHINE_VERSION_THIRD;
 use broker::topology::{NamespaceSpec, QueueType, Topology, TopologyChange};
 use config::{DefaultQueueType, ServerConfig, VhostConfig};
 
 use crate::mailbox::{LoopQuery, LoopView};
+use crate::setup::note::{SetupNote, can_store};
 
-/// A reserved parameter: the initial entries, as JSON.
 pub(crate) const RECORD: &str = "\0vhosts/initial";
+/// The initial entries, as they were last applied.
+const APPLIED: SetupNote<Vec<VhostConfig>> = SetupNote::new(RECORD);
 
 /// The changes that make the virtual hosts match the configuration. Those of listeners and of
 /// permissions are created, too.
@@ -26,12 +27,8 @@ pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange
     let missing = used(config)
         .filter(|name| !is_listed(name) && topology.namespace(name).is_none())
         .map(NamespaceSpec::new);
-    // Members of the first two releases cannot store the record.
-    let has_record = topology.require_version(MACHINE_VERSION_THIRD, "initial virtual hosts");
-    let is_initial = |vhost: &&VhostConfig| vhost.initial && has_record.is_ok();
-    let record = topology.parameter(RECORD);
-    let record: Vec<VhostConfig> =
-        (record.and_then(|text| serde_json::from_str(text).ok())).unwrap_or_default();
+    let is_initial = |vhost: &&VhostConfig| vhost.initial && can_store(topology);
+    let record = APPLIED.read(topology).unwrap_or_default();
     let listed = config.vhosts.iter().filter_map(|vhost| {
         let known = topology.namespace(&vhost.name).map(|known| &*known.spec);
         let applied = record.iter().find(|it| it.name == vhost.name);
@@ -48,9 +45,7 @@ pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange
     let mut changes = Vec::from_iter(listed.chain(missing).map(TopologyChange::SetNamespace));
     let initial = Vec::from_iter(config.vhosts.iter().filter(is_initial).cloned());
     if !initial.is_empty() && initial != record {
-        let value = serde_json::to_string(&initial).expect("plain data").into();
-        let name = RECORD.into();
-        changes.push(TopologyChange::SetParameter { name, value });
+        changes.push(APPLIED.set(&initial));
     }
     changes
 }

@@ -108,12 +108,12 @@ fn a_repair_names_the_user_whose_deletion_is_lost_before_it_asks() {
     assert_eq!(served(dir), [1, 2, 3]);
 }
 
-/// Makes the backups `copy` and `a.tar`, in which only the checkpoint knows that `guest` is deleted.
-fn back_up_without_guest(dir: &Path) -> OperatorServer {
+/// Makes the backups `copy` and `a.tar`, in which only the checkpoint knows that `admin` is deleted.
+fn back_up_without_admin(dir: &Path) -> OperatorServer {
     server_with(dir, 4710..=4710).process.end();
     let mut server = server_with(dir, 4711..=4711);
     done(dir, "user add billing --no-password");
-    done(dir, "user delete guest");
+    done(dir, "user delete admin");
     done(dir, "queue purge orders --text 4711");
     server.process.end();
     let server = server_with(dir, 4712..=4712);
@@ -141,7 +141,7 @@ fn checkpoint_of(backup: &Path) -> PathBuf {
 fn one_wrong_bit_in_the_checkpoint_of_a_backup_costs_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let _server = back_up_without_guest(dir);
+    let _server = back_up_without_admin(dir);
     flip(&checkpoint_of(&dir.join("copy")), b"billing");
     flip(&dir.join("a.tar"), b"TroikaCp");
     for source in ["copy", "a.tar"] {
@@ -149,7 +149,7 @@ fn one_wrong_bit_in_the_checkpoint_of_a_backup_costs_nothing() {
         let said = warnings(other.path(), &format!("restore ../{source} --salvage"));
         assert!(said.contains("Nothing is lost"), "{said}");
         let (users, numbers) = users_and_numbers(other.path());
-        assert_eq!(users, ["admin", "billing"]);
+        assert_eq!(users, ["billing", "guest"]);
         assert_eq!(numbers, [4710, 4712]);
     }
 }
@@ -158,8 +158,8 @@ fn one_wrong_bit_in_the_checkpoint_of_a_backup_costs_nothing() {
 fn a_lost_checkpoint_brings_back_no_default_user() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let _server = back_up_without_guest(dir);
-    // The first segment has the creation of `guest`, and the second one its deletion.
+    let _server = back_up_without_admin(dir);
+    // The first segment has the creation of `admin`, and the second one its deletion.
     fs::write(checkpoint_of(&dir.join("copy")), "").unwrap();
     shell(
         dir,

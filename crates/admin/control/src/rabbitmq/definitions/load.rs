@@ -2,7 +2,8 @@
 //!
 //! As in RabbitMQ, this happens at each start by default: files contain volatile queues and exchanges,
 //! which do not survive a restart. It also ends changes that were made meanwhile, so the log names
-//! them. A cluster imports a file once, and keeps its hash in the log.
+//! them. But an unchanged file resets no user and no permission. A cluster imports a file once, and
+//! keeps its hash in the log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -45,7 +46,7 @@ pub fn load(
         reason,
     };
     let mut repeated = Vec::new();
-    let (document, hash) = read_document(path, config, &mut repeated).map_err(unusable)?;
+    let (mut document, hash) = read_document(path, config, &mut repeated).map_err(unusable)?;
     let hash_path = config.data_dir.0.join(HASH_FILE);
     let is_single = config.cluster.is_none();
     let is_unchanged = is_single && is_stored(&hash_path, &hash);
@@ -53,8 +54,11 @@ pub fn load(
         tracing::info!("{} was imported before", path.display());
         return Ok(Vec::new());
     }
-    let definitions = as_configured(&document, config).map_err(unusable)?;
     let before = target.take_topology()?;
+    if is_unchanged {
+        leave_access_out(&mut document, &before);
+    }
+    let definitions = as_configured(&document, config).map_err(unusable)?;
     let report = definitions.import(target)?;
     report.log(&path.display().to_string());
     for warning in repeated {
@@ -75,6 +79,25 @@ pub fn load(
         tracing::warn!("cannot write {}: {error}", hash_path.display());
     }
     Ok(definitions.traced())
+}
+
+/// Removes the users and permissions that an earlier start has imported. Only a virtual host or an exchange that the
+/// file creates again gets its permissions back. Data that has never had a user has not had that start.
+fn leave_access_out(document: &mut Value, topology: &Topology) {
+    let is_new = |object: &Value| {
+        let Some(vhost) = object["vhost"].as_str() else {
+            return false;
+        };
+        topology.namespace(vhost).is_none_or(|namespace| {
+            let exchange = object["exchange"].as_str();
+            exchange.is_some_and(|name| topology.scope(namespace.id).address(name).is_none())
+        })
+    };
+    for category in ["users", "permissions", "topic_permissions"] {
+        if let Some(Value::Array(objects)) = document.get_mut(category) {
+            objects.retain(|object| !topology.has_had_users() || is_new(object));
+        }
+    }
 }
 
 fn as_configured<'a>(
@@ -116,11 +139,12 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
         reason,
     };
     let (mut document, hash) = read_document(path, config, &mut Vec::new()).map_err(unusable)?;
-    if config.definitions.skip_if_unchanged && is_stored(&config.data_dir.0.join(HASH_FILE), &hash)
-    {
+    let is_unchanged = is_stored(&config.data_dir.0.join(HASH_FILE), &hash);
+    if config.definitions.skip_if_unchanged && is_unchanged {
         return Ok(());
     }
     Definitions::new(&document, None).map_err(unusable)?;
+    let users = users.filter(|topology| !is_unchanged || !topology.has_had_users());
     if let (Some(topology), Some(categories)) = (users, document.as_object_mut()) {
         categories.retain(|name, _| name == "users");
         let Ok(_) = as_configured(&document, config)

@@ -10,8 +10,7 @@ use broker::limits_met::{Limit, LimitedParty};
 use broker::node::MACHINE_VERSION_FOURTH;
 use broker::topology::{
     AccessRule, ComponentChange, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType,
-    TopicPermissionSpec, Topology, TopologyChange, TopologyScope, UserOrigin, UserSpec,
-    compile_pattern,
+    TopicPermissionSpec, Topology, TopologyChange, TopologyScope, compile_pattern,
 };
 use config::PasswordRule;
 use declarations::rocketmq::acl_account::{AccountEdit, WrittenRights};
@@ -190,19 +189,8 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         return Ok(Plan::default());
     }
     let misspelt = without_effect::of_tags(&spec.tags);
-    let is_configured =
-        |known: &UserSpec| known.origin == UserOrigin::Configuration && !users::is_default(known);
-    let lost = match known {
-        Some(known) if is_configured(known) => {
-            Some("the configuration has this user, too, and applies again at the next start")
-        }
-        _ => None,
-    };
     let plan = Plan::change(NamespaceId::DEFAULT, TopologyChange::SetUser(spec));
-    Ok(plan
-        .losing(lost.map(str::to_owned))
-        .noting(useless)
-        .noting(misspelt))
+    Ok(plan.noting(useless).noting(misspelt))
 }
 
 #[derive(Deserialize)]

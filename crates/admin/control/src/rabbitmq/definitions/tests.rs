@@ -18,7 +18,7 @@ pub(super) fn started() -> Topology {
     let node = node_config();
     let mut topology = Topology::new(&node.addresses, node.implicit_binding, node.limits);
     let vhosts = vhosts::changes(&topology, &Default::default());
-    let history = server::setup::initial_users::UserHistory::NONE;
+    let history = server::setup::user_entries::UserHistory::NONE;
     let users = users::changes(&topology, &Default::default(), history)
         .unwrap()
         .users;

@@ -22,7 +22,7 @@ use crate::auth::login_throttle::{GuessCount, GuessedUser, TOO_MANY_FAILURES, no
 use crate::auth::password_checker::PasswordAttempt;
 use crate::auth::pending_logins::{PendingLogin, PendingLogins};
 use crate::reactor::frontend_panics::CAUSED_A_PANIC;
-use crate::setup::default_logins::is_secured;
+use crate::setup::default_logins::{is_activemq_secured, is_secured};
 
 pub(super) const ACTIVEMQ_ONLY: &str = "the user has the tag activemq-only";
 pub(super) const HTTP_ONLY: &str = "the user has the tag http-only, or belongs to a web console";
@@ -76,6 +76,7 @@ impl Authenticator<'_> {
         let anonymous = &self.rules.anonymous;
         let is_invited = anonymous.activemq.is_admitted
             && is_of_activemq(peer)
+            && !is_activemq_secured(self.topology)
             && !self.rules.uninvited_protocols.contains(&peer.protocol.name())
             // A web page that is not in `listeners.web_origins` has no address.
             && (!peer.remote.ip().is_unspecified()

@@ -38,7 +38,7 @@ use crate::logs::throttle::SourceThrottle;
 use crate::net::connection_table::ConnectionTable;
 use crate::reactor::ServerEventLoop;
 use crate::reactor::frontend_panics::FrontendPanics;
-use crate::setup::default_logins::is_secured;
+use crate::setup::default_logins::{is_activemq_secured, is_secured};
 use authenticator::Authenticator;
 use outside::LoginOrigin;
 
@@ -73,10 +73,9 @@ pub struct ActivemqAnonymous {
 }
 
 impl Anonymous {
-    /// The networks that are in effect. A secured server has none by default.
+    /// The networks that are in effect. A secured server has none: settings that name some remove its mark.
     pub fn networks_in(&self, topology: &Topology) -> &[Network] {
-        let is_default = self.networks.iter().all(Network::is_loopback);
-        if is_default && is_secured(topology) {
+        if is_secured(topology) {
             &[]
         } else {
             &self.networks
@@ -233,7 +232,9 @@ impl AccessRules {
         let (anonymous, address) = (&self.anonymous, address.to_canonical());
         let is_trusted = |trust: &Trust| trust.admits_anonymous && trust.contains(address);
         let mut networks = anonymous.networks_in(topology).iter();
-        let is_admitted = (anonymous.activemq.is_admitted && anonymous.has_default_users)
+        let is_admitted = (anonymous.activemq.is_admitted
+            && anonymous.has_default_users
+            && !is_activemq_secured(topology))
             || networks.any(|network| network.contains(address))
             || (self.remote.with_trust(is_trusted) && !is_secured(topology));
         is_admitted && topology.user(ANONYMOUS).is_none()

@@ -72,8 +72,9 @@ fn is_all_defined(stored: &Topology, config: &ServerConfig, definitions: ReadDef
     };
     configured.extend(cluster_name(&new, config));
     let is_configured = try_out(&mut new, configured).is_ok();
-    let granted = permissions(&new, config);
-    let Ok(_) = ApplyChanges::apply(&mut new, granted);
+    let granted = permissions(&new, config).into_iter();
+    let granted = granted.map(|spec| (spec.namespace, TopologyChange::SetPermission(spec)));
+    let Ok(_) = ApplyChanges::apply(&mut new, granted.collect());
     is_configured
         && import(stored.clone()).is_some_and(|again| encoded(&again) == encoded(stored))
         && import(new).is_some_and(|new| object_counts(&new) == object_counts(stored))
@@ -127,20 +128,14 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
     };
     let is_named = config.amqp.cluster_name.is_some() && cluster_name(topology, config).is_none();
     let is_given = |name: &str| is_own_note(name) || (name == CLUSTER_NAME && is_named);
-    let listed = config
-        .users
-        .iter()
-        .flat_map(|user| user.permissions.iter().flatten());
+    let given = permissions(topology, config);
     let scopes = topology
         .namespaces()
         .map(|namespace| topology.scope(namespace.id));
-    let granted = scopes.flat_map(|scope| scope.permissions());
+    let mut granted = scopes.flat_map(|scope| scope.permissions());
     topology.queue_count() + group_count(topology) + topology.binding_count() > 0
         || !topology.parameters().all(|(name, _)| is_given(name))
-        || granted.count()
-            > listed
-                .count()
-                .saturating_sub(permissions(topology, config).len())
+        || granted.any(|it| !given.contains(&it.spec))
         || !topology
             .users()
             .all(|user| is_configured_user(user, config))
@@ -173,8 +168,8 @@ mod tests {
 
     use super::*;
     use crate::parts::DefinitionsFile;
-    use crate::setup::initial_users::UserHistory;
     use crate::setup::node_config::configured_changes;
+    use crate::setup::user_entries::UserHistory;
 
     #[test]
     fn what_the_definitions_file_created_is_no_data() {

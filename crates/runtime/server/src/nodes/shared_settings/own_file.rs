@@ -18,11 +18,11 @@ use crate::parts::{ReadDefinitions, ServerParts};
 use crate::setup::accounts::AccountChanges;
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::default_logins::after_command;
-use crate::setup::initial_users::{UserHistory, audited_changes};
 use crate::setup::lead_setup::{LeadChanges, LoadDefinitions, PreparedLead};
 use crate::setup::node_config::{
     cluster_name, first_node, in_default, reservations, reserved_topics, try_out,
 };
+use crate::setup::user_entries::{UserHistory, audited_changes};
 use crate::setup::{earlier_data, users, vhosts};
 use crate::{logs::report, net::listeners};
 
@@ -112,20 +112,19 @@ impl OwnFile {
         Ok(prepared)
     }
 
-    /// An upgrade changes no file, so nothing else would apply the present rules for default users. Only the file that
-    /// is in effect may do that.
+    /// An upgrade changes no file, so nothing else would apply the present rules for users. Only the file that is in
+    /// effect may be compared with them.
     fn amend_users(&self, handle: &ControlHandle) -> Result<(), ServerError> {
         let mut lead = LeadChanges(handle);
+        let _alone = handle.lock_rewriting();
         let topology = lead.take_topology()?;
         let is_in_effect = |record: SettingsRecord| record.differing(&self.hashes()).is_empty();
         if users::need_amendments(&topology, &self.config)
             && SettingsRecord::of(&topology)?.is_some_and(is_in_effect)
         {
-            let _alone = handle.lock_rewriting();
-            let topology = lead.take_topology()?;
-            lead.apply_all(users::amendments(&topology, &self.config)?.in_order(&topology))?;
+            return lead.apply_all(users::amendments(&topology, &self.config)?.in_order(&topology));
         }
-        Ok(())
+        lead.apply_all(users::confinement(&topology))
     }
 
     fn found_or_complete(

@@ -1,8 +1,10 @@
-//! Starts, commands and upgrades of a server with RabbitMQ's settings.
+//! Starts, commands and upgrades of a server with configured users.
 
 use std::fs;
 
+use broker::id::NamespaceId;
 use broker::node::Node;
+use broker::topology::{NamespaceSpec, PermissionSpec, TopologyChange};
 use serde_json::json;
 
 use super::*;
@@ -78,8 +80,30 @@ impl Installation {
             .users
             .iter_mut()
             .for_each(|user| user.initial = false);
-        self.start_with(&config);
+        self.start_without_record(&config);
+    }
+
+    /// As the releases that have reset each user at a start, and let it enter all virtual hosts.
+    fn start_without_record(&mut self, config: &ServerConfig) {
+        self.start_with(config);
+        let forget = TopologyChange::DeleteParameter {
+            name: OWNED_RECORD.into(),
+        };
+        try_out(&mut self.topology, vec![forget]).unwrap();
         for user in &config.users {
+            if user.permissions.is_none() {
+                let revoke = TopologyChange::DeletePermission {
+                    user: user.name.as_str().into(),
+                };
+                let mut spec = UserSpec::clone(self.topology.user(&user.name).unwrap());
+                if std::mem::take(&mut spec.needs_permissions) {
+                    try_out(
+                        &mut self.topology,
+                        vec![revoke, TopologyChange::SetUser(spec)],
+                    )
+                    .unwrap();
+                }
+            }
             self.audit(
                 "set user",
                 &user.name,
@@ -90,10 +114,13 @@ impl Installation {
 
     /// As a new leader of a cluster whose files are unchanged.
     fn lead(&mut self, conf: &str) -> String {
-        let config = self.config(conf);
-        assert!(users::need_amendments(&self.topology, &config));
-        let logins = self.apply(users::amendments(&self.topology, &config).unwrap());
-        assert!(!users::need_amendments(&self.topology, &config));
+        self.lead_with(&self.config(conf))
+    }
+
+    fn lead_with(&mut self, config: &ServerConfig) -> String {
+        assert!(users::need_amendments(&self.topology, config));
+        let logins = self.apply(users::amendments(&self.topology, config).unwrap());
+        assert!(!users::need_amendments(&self.topology, config));
         logins
     }
 
@@ -114,6 +141,33 @@ impl Installation {
     fn set_password(&mut self, name: &str) {
         let hash = password::fast_hash(b"own").unwrap();
         self.change(name, |user| user.password_hash = hash.into());
+        self.audit("set user", name, json!({ "password": "set" }));
+    }
+
+    fn add_vhost(&mut self, name: &str) {
+        let change = TopologyChange::SetNamespace(NamespaceSpec::new(name));
+        try_out(&mut self.topology, vec![change]).unwrap();
+    }
+
+    /// Lets a user read these names in `/`, and do nothing else there.
+    fn limit(&mut self, name: &str, read: &str) {
+        let (read, none) = (read.into(), PermissionSpec::new(name));
+        let change = TopologyChange::SetPermission(PermissionSpec { read, ..none });
+        try_out(&mut self.topology, vec![change]).unwrap();
+        self.audit("set permission", name, json!({}));
+    }
+
+    /// What a user may read in each virtual host that it may enter.
+    fn reads(&self, name: &str) -> String {
+        let read = self.topology.namespaces().filter_map(|namespace| {
+            let pattern = match self.topology.scope(namespace.id).access(name) {
+                NamespaceAccess::Refused => return None,
+                NamespaceAccess::Limited(permission) => &*permission.spec.read,
+                NamespaceAccess::Full => "all",
+            };
+            Some(format!("{}={pattern}", namespace.spec.name))
+        });
+        Vec::from_iter(read).join(" ")
     }
 
     fn delete(&mut self, name: &str) {
@@ -163,11 +217,176 @@ fn permissions_are_first_values_too() {
     server.start(&limited("^a"));
     let revoke = TopologyChange::DeletePermission { user: "app".into() };
     try_out(&mut server.topology, vec![revoke]).unwrap();
-    for (pattern, lacking) in [("^a", 1), ("^b", 0)] {
-        let config = server.config(&limited(pattern));
-        server.start_with(&config);
-        assert_eq!(users::permissions(&server.topology, &config).len(), lacking);
+    for (pattern, expected) in [("^a", ""), ("^b", "/=.*")] {
+        server.start(&limited(pattern));
+        assert_eq!(server.reads("app"), expected);
     }
+}
+
+/// With an entry for `app`, which has these further lines.
+fn entry(password: &str, more: &str) -> ServerConfig {
+    let text = format!(
+        "access.password_hashing = 'sha256'\n[[users]]\nname = 'app'\npassword = '{password}'\n{more}"
+    );
+    ServerConfig::parse("troika.toml".as_ref(), &text, [], []).unwrap()
+}
+
+/// The key `permissions`, from pairs of a virtual host and a pattern for `read`.
+fn listing(permissions: &[(&str, &str)]) -> String {
+    let table = |(vhost, read): &(&str, &str)| {
+        format!("{{ vhost = '{vhost}', configure = '', write = '', read = '{read}' }}")
+    };
+    format!(
+        "permissions = [{}]",
+        Vec::from_iter(permissions.iter().map(table)).join(", ")
+    )
+}
+
+#[test]
+fn an_entry_undoes_no_command_and_takes_its_user_along() {
+    let mut server = Installation::new("");
+    let tagged = entry("one", "tags = ['administrator']\nsecret_key = 'key'");
+    assert_eq!(server.start_with(&tagged), "app:one anonymous");
+    server.set_password("app");
+    server.change("app", |user| {
+        (user.tags, user.signing_secret, user.is_disabled) = (Vec::new(), None, true);
+    });
+    assert_eq!(server.start_with(&tagged), "app:own anonymous");
+    let rotated = entry("two", "tags = ['administrator']\nsecret_key = 'key'");
+    assert_eq!(server.start_with(&rotated), "app:two anonymous");
+    let app = server.topology.user("app").unwrap();
+    assert!(app.tags.is_empty() && app.signing_secret.is_none() && app.is_disabled);
+    assert_eq!(server.start(""), "admin:admin guest:guest anonymous");
+    assert_eq!(server.start_with(&tagged), "app:one anonymous");
+    server.delete("app");
+    assert_eq!(server.start_with(&tagged), "anonymous");
+    assert_eq!(server.start_with(&rotated), "anonymous");
+}
+
+#[test]
+fn only_an_administrator_enters_later_virtual_hosts() {
+    for (tags, expected) in [
+        ("", "/=.*"),
+        ("'management'", "/=.*"),
+        ("'activemq-only', 'group:shop'", "/=.*"),
+        ("'monitoring', 'console'", "/=.*"),
+        ("'monitoring'", ""),
+        ("'monitoring', 'management', 'prometheus'", ""),
+        ("'administrator'", "/=all later=all"),
+    ] {
+        let (mut server, config) = (
+            Installation::new(""),
+            entry("one", &format!("tags = [{tags}]")),
+        );
+        server.start_with(&config);
+        server.add_vhost("later");
+        server.start_with(&config);
+        assert_eq!(server.reads("app"), expected, "{tags}");
+        let revoke = TopologyChange::DeletePermission { user: "app".into() };
+        try_out(&mut server.topology, vec![revoke]).unwrap();
+        server.start_with(&entry("two", ""));
+        let is_refused = |it| matches!(it, NamespaceAccess::Refused);
+        assert!(
+            is_refused(server.topology.scope(NamespaceId::DEFAULT).access("app")),
+            "{tags}"
+        );
+        server.add_vhost("last");
+        assert!(!server.reads("app").contains("last"), "{tags}");
+    }
+}
+
+#[test]
+fn listed_permissions_replace_those_that_the_entry_gave() {
+    let mut server = Installation::new("");
+    server.add_vhost("a");
+    server.add_vhost("b");
+    let mut start = |more: &str, command: Option<&str>| {
+        server.start_with(&entry("one", more));
+        let found = server.reads("app");
+        if let Some(read) = command {
+            server.limit("app", read);
+        }
+        found
+    };
+    assert_eq!(start("", None), "/=.* a=.* b=.*");
+    assert_eq!(
+        start(&listing(&[("/", "x"), ("a", "x")]), Some("own")),
+        "/=x a=x"
+    );
+    assert_eq!(
+        start(&listing(&[("/", "x"), ("b", "y")]), None),
+        "/=own b=y"
+    );
+    assert_eq!(start("", None), "/=own b=y");
+}
+
+#[test]
+fn users_of_an_earlier_release_keep_their_rights_and_get_no_more() {
+    for upgrade in [Installation::start_with, Installation::lead_with] {
+        let (mut server, config) = (Installation::new(""), entry("one", "tags = ['monitoring']"));
+        server.start_without_record(&config);
+        server.add_vhost("a");
+        server.limit("app", "own");
+        server.set_password("app");
+        assert_eq!(server.reads("app"), "/=own a=all");
+        assert_eq!(upgrade(&mut server, &config), "app:own anonymous");
+        server.add_vhost("later");
+        assert_eq!(server.start_with(&config), "app:own anonymous");
+        assert_eq!(server.reads("app"), "/=own a=.*");
+    }
+}
+
+#[test]
+fn an_entry_that_changes_with_the_upgrade_applies_where_no_command_has() {
+    let mut server = Installation::new("");
+    server.start_without_record(&entry("one", &listing(&[("/", "x"), ("a", "x")])));
+    server.audit("set permission", "app", json!({}));
+    server.limit("app", "own");
+    let edited = entry("two", &listing(&[("/", "x"), ("a", "y")]));
+    assert_eq!(server.start_with(&edited), "app:two anonymous");
+    assert_eq!(server.reads("app"), "/=own a=y");
+}
+
+#[test]
+fn an_upgrade_removes_the_secret_key_that_was_the_password() {
+    let named = |key: &str| {
+        let variables = [("USER", "app"), ("PASSWORD", "one"), ("SECRET_KEY", key)];
+        let variables = variables.map(|(name, value)| (format!("TROIKA_{name}"), value.to_owned()));
+        let text = "access.password_hashing = 'sha256'";
+        ServerConfig::parse("troika.toml".as_ref(), text, variables, []).unwrap()
+    };
+    let key = |server: &Installation| server.topology.user("app").unwrap().signing_secret.clone();
+    for upgrade in [Installation::start_with, Installation::lead_with] {
+        let mut server = Installation::new("");
+        server.start_without_record(&named("one"));
+        upgrade(&mut server, &named(""));
+        assert_eq!(key(&server), None);
+        upgrade(&mut server, &named("one"));
+        assert_eq!(key(&server), Some(SigningSecret::new("one")));
+    }
+}
+
+#[test]
+fn an_upgrade_closes_the_doors_that_have_outlasted_guest() {
+    for upgrade in [Installation::start, Installation::lead] {
+        let mut server = Installation::new("");
+        server.start("");
+        server.set_password("ops");
+        server.change("ops", |user| user.tags = vec!["administrator".into()]);
+        server.delete(GUEST);
+        assert_eq!(upgrade(&mut server, ""), "ops:own");
+    }
+}
+
+#[test]
+fn a_default_user_without_its_tag_enters_no_later_virtual_host() {
+    let mut server = Installation::new("");
+    server.start("");
+    server.change(GUEST, |user| user.tags.clear());
+    assert_eq!(server.start(""), "admin:admin guest:guest anonymous");
+    server.add_vhost("later");
+    assert_eq!(server.reads(GUEST), "/=.*");
+    assert_eq!(server.start_with(&entry("one", "")), "app:one anonymous");
 }
 
 #[test]
@@ -297,7 +516,13 @@ fn rocketmqs_first_user_keeps_a_later_secret_and_does_not_secure_the_server() {
         let changes = changes.in_order(&server.topology);
         let Ok(_) = ApplyChanges::apply(&mut server.topology, changes);
         assert!(!is_secured(&server.topology));
-        assert!(!server.topology.parameter(RECORD).unwrap().contains(secret));
+        assert!(
+            !server
+                .topology
+                .parameter(INITIAL_RECORD)
+                .unwrap()
+                .contains(secret)
+        );
         let found = server.topology.user("ops").unwrap().signing_secret.clone();
         if let Some(secret) = command {
             server.change("ops", |user| {
@@ -313,7 +538,7 @@ fn rocketmqs_first_user_keeps_a_later_secret_and_does_not_secure_the_server() {
 
 #[test]
 fn a_start_undoes_no_command_for_the_default_vhost() {
-    use broker::topology::{NamespaceSpec, QueueType};
+    use broker::topology::QueueType;
 
     let mut server = Installation::new("");
     let shop = |server: &Installation| {
