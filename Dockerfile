@@ -35,6 +35,7 @@ COPY --from=build --chown=10001:10001 /image/state/ /var/lib/
 # There is no USER: the server creates its data directory in a volume of any owner, and then leaves root.
 # `serve` refuses to start if nobody can log in: set TROIKA_USER and TROIKA_PASSWORD, or TROIKA_TRUST. A node that can
 # join a cluster, as that of `rabbitmq-server`, starts without, since it may get its users from the others.
+# RocketMQ clients sign with TROIKA_SECRET_KEY, which is optional.
 ENV TROIKA_IMAGE_VOLUME=/var/lib/troika ROCKETMQ_HOME=/usr/share/troika/rocketmq
 ENV TROIKA__RABBITMQ__FILE=/etc/rabbitmq TROIKA__RABBITMQ__VOLUME=/var/lib/rabbitmq
 ENV PATH=/usr/local/bin:/usr/bin:/bin${SBIN_PATH}

@@ -17,6 +17,8 @@ x-node: &node
 x-settings: &settings
   TROIKA_USER: ops
   TROIKA_PASSWORD: ${TROIKA_PASSWORD:?choose a password for the user ops}
+  # Only for RocketMQ clients. It is stored unencrypted, so do not use the password.
+  TROIKA_SECRET_KEY: ${TROIKA_SECRET_KEY:-}
   TROIKA__CLUSTER__NODES: node-a,node-b,node-c
   TROIKA__CLUSTER__SECRET_FILE: /run/secrets/cluster-secret
   # Where RocketMQ clients and stream clients reach the proxy.

@@ -68,6 +68,8 @@ spec:
               valueFrom: {secretKeyRef: {name: troika, key: user}}
             - name: TROIKA_PASSWORD
               valueFrom: {secretKeyRef: {name: troika, key: password}}
+            - name: TROIKA_SECRET_KEY
+              valueFrom: {secretKeyRef: {name: troika, key: secret-key, optional: true}}
           ports:
             - {name: activemq-api, containerPort: 8161}
             - {name: amqp, containerPort: 5672}

@@ -22,7 +22,10 @@ auth:
   user: ops
   # If it is empty, the chart generates a password, and keeps it over upgrades.
   password: ""
-  # A secret of yours with the keys user, password and, for a cluster, cluster-secret. It replaces the chart's.
+  # The SecretKey, which only RocketMQ clients need. The server stores it unencrypted, so do not use the password.
+  secretKey: ""
+  # A secret of yours with the keys user, password and, for a cluster, cluster-secret. It replaces the chart's, and may
+  # have a secret-key.
   # Argo CD and other users of `helm template` need it, because they would generate new values each time.
   existingSecret: ""
 

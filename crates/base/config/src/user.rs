@@ -90,7 +90,7 @@ section! {
         /// The user can log in from this machine only.
         loopback_only: bool;
         /// Each entry names a `vhost`, and has the regular expressions `configure`, `write` and `read` for it.
-        permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("[by its tags](../operate/access.md#users-in-the-settings)");
+        permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("the tags decide");
         /// The user [stays](../operate/access.md#initial-users) when you remove the entry.
         initial: bool;
     }

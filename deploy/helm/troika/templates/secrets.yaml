@@ -11,6 +11,9 @@ metadata:
 data:
   user: {{ .Values.auth.user | b64enc | quote }}
   password: {{ .Values.auth.password | b64enc | default $stored.password | default (randAlphaNum 32 | b64enc) | quote }}
+  {{- with .Values.auth.secretKey | b64enc | default (get $stored "secret-key") }}
+  secret-key: {{ . | quote }}
+  {{- end }}
   cluster-secret: {{ get $stored "cluster-secret" | default (randAlphaNum 48 | b64enc) | quote }}
 {{- end }}
 {{- with include "troika.files" . | fromJson }}

@@ -111,6 +111,8 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ include "troika.authSecret" . }}, key: user}}
             - name: TROIKA_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ include "troika.authSecret" . }}, key: password}}
+            - name: TROIKA_SECRET_KEY
+              valueFrom: {secretKeyRef: {name: {{ include "troika.authSecret" . }}, key: secret-key, optional: true}}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
