@@ -145,19 +145,6 @@ impl<'c> PluginSwitch<'c> {
                 );
             }
         }
-        let detecting = ["listeners.auto", "listeners.auto_tls"].into_iter();
-        let mut detecting =
-            detecting.filter(|key| self.setting(key).is_some_and(|it| it.is_number()));
-        let mut detected = ["rabbitmq_mqtt", "rabbitmq_stomp"].into_iter();
-        if let Some((plugin, key)) = detected
-            .find(|it| disabled.contains(it))
-            .zip(detecting.next())
-        {
-            return refuse(
-                plugin,
-                &format!("{key} serves it; close that port, and restart the server"),
-            );
-        }
         if !disabled.contains(&SHOVEL) && !disabled.contains(&FEDERATION) {
             return Ok(());
         }
@@ -241,12 +228,12 @@ impl<'c> PluginSwitch<'c> {
             .iter()
             .filter(|it| closed.contains(&it.name.as_str()));
         let ports = Vec::from_iter(closed.map(|it| format!(":{}", it.port)));
-        if ports.is_empty() {
+        if ports.is_empty() && !PROTOCOLS.iter().any(|it| disabled.contains(&it.0)) {
             return Ok(());
         }
         let node = status.cluster.as_ref().map(|it| &it.name);
         for row in self.call.all::<ConnectionRow>()? {
-            // Behind a proxy, the local address is that of the proxy.
+            // `listeners.auto` serves them, too, and behind a proxy the local address is that of the proxy.
             let is_of_plugin = |(plugin, protocol): &(&str, &str)| {
                 disabled.contains(plugin) && row.protocol.to_lowercase().starts_with(protocol)
             };

@@ -137,7 +137,7 @@ fn a_disabled_plugin_closes_its_ports_and_clients_until_it_is_enabled() {
         dir,
         &[(
             "troika.toml",
-            "listeners = { stomp = 0, web_stomp = 0, mqtt = 0 }",
+            "listeners = { stomp = 0, web_stomp = 0, mqtt = 0, auto = 0 }",
         )],
     );
     let (mut client, mut browser) = (stomp(at["stomp"], "").unwrap(), dial(at["management"]));
@@ -150,6 +150,7 @@ fn a_disabled_plugin_closes_its_ports_and_clients_until_it_is_enabled() {
     for name in ["stomp", "web_stomp", "management", "activemq_api"] {
         until(name, || !accepts(at[name]));
     }
+    assert!(stomp(at["auto"], "").is_none());
     assert!(accepts(at["mqtt"]) && accepts(at["metrics"]));
     assert!(plugins(dir, "is_enabled rabbitmq_stomp").is_some());
 
@@ -161,6 +162,7 @@ fn a_disabled_plugin_closes_its_ports_and_clients_until_it_is_enabled() {
         call(at["management"], GUEST, "GET", "/whoami", "").status,
         200
     );
+    assert!(stomp(at["auto"], "").is_some());
     assert!(stomp(at["stomp"], "").is_some() && !accepts(at["web_stomp"]));
 
     assert_eq!(plugins(dir, "set rabbitmq_mqtt"), None);

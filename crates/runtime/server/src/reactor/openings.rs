@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use broker::id::SessionId;
 use broker::limits_met::Limit;
-use config::TransportOpening;
+use config::{ListenerName, TransportOpening};
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{
     CloseMode, Connections, Logins, Peer, Protocol, StompDialect, UNAUTHENTICATED_BYTES_MAX,
@@ -44,6 +44,9 @@ impl Reactor {
     fn detect(&mut self, session: SessionId, peer: Peer, bytes: Vec<u8>) {
         match first_bytes::detect(&bytes) {
             DetectedProtocol::Incomplete => self.keep_for_later(session, bytes),
+            DetectedProtocol::Served(protocol) if self.lacks_plugin(protocol) => {
+                self.refuse_opening(session, peer, "the plugin of its protocol is disabled", b"");
+            }
             DetectedProtocol::Served(protocol) => {
                 self.keep_for_later(session, bytes);
                 self.open_as(session, protocol);
@@ -52,6 +55,11 @@ impl Reactor {
                 self.refuse_opening(session, peer, reason, answer);
             }
         }
+    }
+
+    fn lacks_plugin(&self, protocol: Protocol) -> bool {
+        let mut own = [ListenerName::Mqtt, ListenerName::Stomp].into_iter();
+        own.any(|it| it.spec().protocol == Some(protocol.name()) && self.has_disabled(it))
     }
 
     /// Moves the connections that a front end has [passed on](Logins::pass_on). The first front end has them
