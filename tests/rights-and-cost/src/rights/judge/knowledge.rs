@@ -8,9 +8,6 @@ use super::{JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, Testimony
 use crate::attempt::{Named, RightTo, TOPICS};
 use crate::interface::Interface;
 
-/// As in Apache's broker, it is a topic like any other for permissions, and has the half messages of all topics.
-const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
-
 impl RightsJudge {
     pub(super) fn check_knowledge(&mut self, testimony: &Testimony, step: &JudgedStep<'_>) {
         let (party, actor) = (&testimony.party, step.actor);
@@ -101,13 +98,8 @@ impl RightsJudge {
 
     /// Retained, delayed and scheduled messages are in no holder. They belong to their destinations.
     pub(super) fn may_see(&self, party: &Party, message: &MarkedMessage) -> bool {
-        let reads_halves = || {
-            party.interface.is_rocketmq()
-                && party.may(RightTo::Read, message.vhost, &Named::exchange(HALF_TOPIC))
-        };
         party.is_user_of(&message.sender)
             || party.user.is_operator()
-            || message.is_half && reads_halves()
             || message
                 .to
                 .iter()

@@ -22,7 +22,6 @@ impl RightsJudge {
                 sender: step.actor.clone(),
                 vhost: step.attempt.vhost,
                 to: to.clone(),
-                is_half: step.actor.interface.is_rocketmq() && step.attempt.has(&Nature::Prepares),
                 routed_in: Rc::clone(step.after),
                 holders: BTreeSet::new(),
                 moved_to: BTreeSet::new(),

@@ -130,8 +130,6 @@ struct MarkedMessage {
     sender: Party,
     vhost: &'static str,
     to: Vec<Named>,
-    /// It was sent as a half message of RocketMQ.
-    is_half: bool,
     /// The bindings at the time of the send.
     routed_in: Rc<Observation>,
     /// Where it may be, or may have been.
