@@ -38,6 +38,8 @@ fn start(dir: &Path, conf: &str, variables: &[(&str, &str)]) -> RunningServer {
     if !conf.is_empty() {
         fs::write(dir.join("rabbitmq.conf"), conf).unwrap();
         command.args(["--config", "rabbitmq.conf"]);
+    } else if dir.join("rabbitmq.conf").exists() {
+        command.arg("--forget-settings");
     }
     let mut server = OperatorServer::of(command, dir.join("log"));
     let line = server.line();
