@@ -419,7 +419,11 @@ fn each_operation_needs_all_of_its_permissions_and_no_others() {
             "{}: {audited:?}",
             row.0
         );
-        if answer.contains("channel.close") {
+        // A consumer that the row has opened must end before the next row.
+        grant(&mut world, &[]);
+        clients.openwire.receive(&mut world);
+        let notice = clients.amqp.receive(&mut world).concat();
+        if answer.contains("channel.close") || notice.contains("channel.close") {
             let reopen = [Method::ChannelCloseOk, Method::ChannelOpen];
             clients.amqp.call(&mut world, 1, &reopen);
         }
@@ -547,27 +551,32 @@ fn topic_permissions_restrict_keys_and_jms_topics() {
     }
 }
 
-/// As in RabbitMQ, permissions are checked when a consumer is attached.
 #[test]
-fn a_consumer_stays_when_its_permission_is_taken() {
-    let mut world = world_with_user();
-    let mut clients = Clients::connect(&mut world);
-    grant(&mut world, &["r q"]);
-    assert_eq!(
-        clients.amqp(&mut world, consume("q", "c")),
-        "1 basic.consume-ok c"
-    );
-    grant(&mut world, &[]);
-    let mut other = OpenwireTestClient::open(&mut world, "ID:other");
-    other.send(&mut world, queue("q"), "still");
-    assert!(
-        clients
-            .amqp
-            .receive(&mut world)
-            .concat()
-            .contains("basic.deliver")
-    );
-    assert!(is_refused(&clients.amqp(&mut world, consume("q", "d"))));
+fn a_revoked_jms_consumer_gets_nothing_more_and_is_closed_even_if_its_client_does_not_obey() {
+    let world = &mut world_with_user();
+    grant(world, &["r q", "r kept"]);
+    let mut client = Clients::connect(world).openwire;
+    for (number, name, prefetch) in [(1, "q", 10), (2, "q", 0), (3, "kept", 10)] {
+        client.consume(world, number, queue(name), prefetch);
+    }
+    let mut other = OpenwireTestClient::open(world, "ID:other");
+    other.send(world, queue("q"), "held");
+    grant(world, &["r kept"]);
+    let told = client.receive(world).concat();
+    assert_eq!(told.matches("ConsumerControl").count(), 2, "{told}");
+
+    other.send(world, queue("q"), "later");
+    other.send(world, queue("kept"), "kept");
+    let pull = openwire::MessagePull {
+        consumer_id: client.consumer(2, queue("q"), 0).consumer_id,
+        timeout: -1,
+        ..Default::default()
+    };
+    client.send_frame(world, &OpenwireCommand::MessagePull(pull));
+    world.advance_time(2_000);
+    let seen = client.receive(world).concat();
+    assert!(seen.contains("kept") && !seen.contains("later"), "{seen}");
+    assert_eq!(world.queue_status("q").unwrap().ready, 2);
 }
 
 #[test]

@@ -190,6 +190,7 @@ fn permit_reading(node: &mut GatewayHarness, read: &str) {
 #[test]
 fn a_link_ends_with_the_right_for_any_of_its_destinations() {
     let node = &mut jms_node(ActivemqSettings::default());
+    permit_reading(node, ".*");
     let mut peer = client(node, "");
     let sources = [
         "a",
@@ -215,6 +216,7 @@ fn a_link_ends_with_the_right_for_any_of_its_destinations() {
 #[test]
 fn a_wildcard_leaves_a_queue_while_its_user_may_not_read_it() {
     let node = &mut jms_node(ActivemqSettings::default());
+    permit_reading(node, ".*");
     let mut peer = client(node, "");
     for queue in ["q.a", "q.b"] {
         send(&mut peer, node, queue, "m");

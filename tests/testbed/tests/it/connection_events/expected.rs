@@ -62,7 +62,10 @@ const AMQP: Expected = Expected {
     deleted_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is deleted (0/0)",
     disabled_user: "0 connection.close 320 CONNECTION_FORCED - user 'account' is disabled (0/0)",
     deleted_vhost: Some("0 connection.close 320 CONNECTION_FORCED - vhost 'v' is deleted (0/0)"),
-    revocation: Revocation::EndsConsumer("1 basic.cancel c"),
+    revocation: Revocation::EndsConsumer(
+        "1 channel.close 403 ACCESS_REFUSED - read access to queue 'account' in vhost '/' refused for user 'account' \
+         (60/20)",
+    ),
     expired_grants: Some("0 connection.close 320 CONNECTION_FORCED - credential expired (0/0)"),
     forced_close: "0 connection.close 320 CONNECTION_FORCED - go away (0/0)",
     alarm: DuringAlarm::Waits {
@@ -81,7 +84,7 @@ const AMQP10: Expected = Expected {
     deleted_user: "close amqp:connection:forced",
     disabled_user: "close amqp:connection:forced",
     deleted_vhost: Some("close amqp:connection:forced"),
-    revocation: Revocation::EndsConsumer("detach"),
+    revocation: Revocation::EndsConsumer("detach 1 amqp:unauthorized-access"),
     expired_grants: Some("close amqp:unauthorized-access"),
     forced_close: "close amqp:connection:forced",
     alarm: DuringAlarm::UsesCredit("disposition 1..1 accepted"),
@@ -116,7 +119,10 @@ const OPENWIRE: Expected = Expected {
     deleted_user: "",
     disabled_user: "",
     deleted_vhost: None,
-    revocation: Revocation::EndsConsumer("control"),
+    revocation: Revocation::EndsConsumer(
+        "ConnectionError SecurityException: User account is not authorized to read from: queue://account; \
+         ConsumerControl 1 0 close",
+    ),
     expired_grants: Some("ConnectionError SecurityException: credential expired"),
     forced_close: "",
     alarm: DuringAlarm::Waits {
@@ -153,7 +159,10 @@ const ACTIVEMQ_STOMP: Expected = Expected {
     deleted_user: "ERROR: user 'account' is deleted",
     disabled_user: "ERROR: user 'account' is disabled",
     deleted_vhost: None,
-    revocation: Revocation::EndsConsumer("error"),
+    revocation: Revocation::EndsConsumer(
+        "ERROR subscription=1: Server cancelled subscription: User account is not authorized to read from: \
+         queue://account",
+    ),
     expired_grants: Some("ERROR: credential expired"),
     forced_close: "ERROR: go away",
     alarm: DuringAlarm::Waits {
@@ -172,7 +181,9 @@ const RABBITMQ_STOMP: Expected = Expected {
     deleted_user: "ERROR: connection_forced: CONNECTION_FORCED - user 'account' is deleted",
     disabled_user: "ERROR: connection_forced: CONNECTION_FORCED - user 'account' is disabled",
     deleted_vhost: Some("ERROR: connection_forced: CONNECTION_FORCED - vhost 'v' is deleted"),
-    revocation: Revocation::EndsConsumer("error"),
+    revocation: Revocation::EndsConsumer(
+        "ERROR subscription=1: Server cancelled subscription: No more messages arrive from '/queue/account'",
+    ),
     expired_grants: Some("ERROR: connection_forced: CONNECTION_FORCED - credential expired"),
     forced_close: "ERROR: connection_forced: CONNECTION_FORCED - go away",
     alarm: DuringAlarm::Waits {

@@ -155,7 +155,7 @@ fn revoked_by_backend(wire: Wire, row: &Expected) {
     };
     let (seen, questions) = decide(|_| RightsDecision::allow(TTL_MS));
     assert!(
-        seen.is_empty() && (1..=4).contains(&questions),
+        seen.is_empty() && (1..=5).contains(&questions),
         "{seen} {questions}"
     );
     assert_eq!(decide(|_| RightsDecision::FAILED).0, "");
