@@ -549,6 +549,12 @@ impl GatewayHarness {
         }
     }
 
+    /// Lets retention know who reads each topic, as a server does. It holds until the next crash.
+    pub fn keep_unread(&mut self) {
+        let node = &mut self.event_loop.engine.node;
+        node.set_readers_rule(declarations::rocketmq::topic::readers);
+    }
+
     pub fn retain_for(&mut self, ms: u64) {
         let retention = broker::node::Retention {
             age_ms: Some(ms),

@@ -53,6 +53,26 @@ fn a_browser_acknowledges_nothing() {
 }
 
 #[test]
+fn a_poison_message_of_the_dead_letter_queue_is_kept_where_no_wildcard_finds_it() {
+    let mut world = harness();
+    let mut client = filled(&mut world, &["bad"]);
+    for (at, name) in ["q", "ActiveMQ.DLQ"].into_iter().enumerate() {
+        client.consume(&mut world, at as i64 + 1, queue(name), 10);
+        client.receive(&mut world);
+        let poison = client.ack(AckType::Poison, at, at);
+        client.send_commands(&mut world, [OpenwireCommand::MessageAck(poison)]);
+    }
+    client.consume(&mut world, 3, queue(">"), 10);
+    client.receive(&mut world);
+    assert_eq!(client.dispatched.len(), 2);
+    let kept = ["ActiveMQ.DLQ", "amq.dead-letters"].map(|name| world.queue_status(name));
+    assert_eq!(
+        kept.map(|it| it.map(|it| it.messages())),
+        [Some(0), Some(1)]
+    );
+}
+
+#[test]
 fn poison_messages_are_dead_lettered_with_their_cause() {
     let mut world = harness();
     let mut client = filled(&mut world, &["bad"]);

@@ -63,6 +63,51 @@ fn a_topic_keeps_its_messages_for_its_own_hours() {
     assert_eq!(after(HOUR_MS), [true; 4]);
 }
 
+#[test]
+fn without_a_setting_only_what_groups_have_read_expires() {
+    let mut world = harness();
+    world.keep_unread();
+    update(&mut world, "Ordered", "+reserve.time=72");
+    let topics = [
+        ("Pulled", Some("2"), "2"),
+        ("%RETRY%CG", Some("1"), "1"),
+        ("%DLQ%CG", Some("3"), "0"),
+        ("Popped", None, "0"),
+        ("Unread", None, "0"),
+        ("RMQ_SYS_TRACE_TOPIC", None, "3"),
+        ("Ordered", None, "3"),
+    ];
+    let mut client = RocketmqTestClient::new(&mut world);
+    client.heartbeat(&mut world, "c", "CG", &["Pulled"]);
+    for (topic, read, _) in topics {
+        fill(&mut world, topic);
+        if let Some(offset) = read {
+            let queue = [("consumerGroup", "CG"), ("topic", topic), ("queueId", "0")];
+            let commit = [&queue[..], &[("commitOffset", offset)]].concat();
+            assert_eq!(ask(&mut world, Code::UpdateConsumerOffset, &commit).0, 0);
+        }
+    }
+    let born = world.now().0.to_string();
+    let pop = [
+        ("consumerGroup", "CG"),
+        ("topic", "Popped"),
+        ("queueId", "0"),
+        ("maxMsgNums", "3"),
+        ("invisibleTime", "60000"),
+        ("pollTime", "0"),
+        ("bornTime", &born),
+        ("initMode", "0"),
+    ];
+    let popped = client.request(&mut world, Code::PopMessage, &pop, &[]);
+    assert_eq!(popped.bodies().len(), 3);
+    world.advance_time(73 * HOUR_MS);
+    for (topic, _, first) in topics {
+        let queue = [("topic", topic), ("queueId", "0")];
+        let found = ask(&mut world, Code::GetMinOffset, &queue);
+        assert_eq!(found, (0, first.into()), "{topic}");
+    }
+}
+
 /// Whether new messages are removed after each of these numbers of hours, which add up.
 fn trimmed_after<const N: usize>(
     world: &mut GatewayHarness,
