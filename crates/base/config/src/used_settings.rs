@@ -6,8 +6,8 @@
 //! | the last start had | the next one needs |
 //! |---|---|
 //! | a `troika.toml` | one, at any path |
-//! | a file of another broker | one of that broker, or a `troika.toml` that is new or has other keys, as after an import |
-//! | only variables | any of the variables that count, or any file |
+//! | a file of another broker | one of that broker, or a `troika.toml` with other keys, as after an import |
+//! | variables that count | any of those, or a `troika.toml` with other keys |
 //!
 //! Invariant: the record has names, and no values.
 //!
@@ -67,7 +67,7 @@ enum FileKind {
 pub struct UsedSettings {
     /// The first file of each kind, with its absolute path.
     files: BTreeMap<FileKind, String>,
-    /// The keys in Troika's own file.
+    /// The keys in Troika's own file, except `data_dir`, which the file of the packages always has.
     own_keys: Vec<String>,
     variables: Vec<String>,
 }
@@ -103,9 +103,10 @@ impl UsedSettings {
             .filter(|(name, value)| !value.is_empty() && counts(config, name));
         let mut variables = Vec::from_iter(counted.map(|(name, _)| name.clone()));
         variables.sort();
+        let own_keys = config.file_keys.iter().filter(|key| **key != "data_dir");
         Some(UsedSettings {
             files: files.collect(),
-            own_keys: config.file_keys.iter().map(|it| (*it).into()).collect(),
+            own_keys: own_keys.map(|key| (*key).into()).collect(),
             variables,
         })
     }
@@ -132,11 +133,8 @@ impl UsedSettings {
 
     /// The files or variables of `self` without which a start with `next` is refused.
     fn missing_in(&self, next: &UsedSettings, has_proxy: bool) -> Option<String> {
-        if self.files.is_empty() && !self.variables.is_empty() && next.is_empty() {
-            return Some(format!("the variables {}", self.variables.join(", ")));
-        }
-        let has_own = |used: &UsedSettings| used.files.contains_key(&FileKind::Troika);
-        let is_rewritten = has_own(next) && (!has_own(self) || self.own_keys != next.own_keys);
+        let is_rewritten =
+            next.files.contains_key(&FileKind::Troika) && self.own_keys != next.own_keys;
         let is_needed = |kind: FileKind| match kind {
             FileKind::Troika => true,
             FileKind::Rabbitmq | FileKind::Activemq | FileKind::Rocketmq => !is_rewritten,
@@ -146,8 +144,11 @@ impl UsedSettings {
             .files
             .iter()
             .filter(|(kind, _)| is_needed(**kind) && !next.files.contains_key(*kind));
-        let paths = Vec::from_iter(missing.map(|(_, path)| path.as_str()));
-        (!paths.is_empty()).then(|| paths.join(" and "))
+        let mut names = Vec::from_iter(missing.map(|(_, path)| path.clone()));
+        if !self.variables.is_empty() && next.variables.is_empty() && !is_rewritten {
+            names.push(format!("the variables {}", self.variables.join(", ")));
+        }
+        (!names.is_empty()).then(|| names.join(" and "))
     }
 
     /// Refuses a start or a reload that lacks settings with which the data has run. Changes nothing.

@@ -175,6 +175,8 @@ impl Backup<'_> {
         if let Some(record) = settings_record(data_dir)? {
             output.begin_file(used_settings::FILE, record.len() as u64)?;
             output.write(&record)?;
+            self.progress.add(record.len() as u64);
+            summary.copied_bytes += record.len() as u64;
             sums.entry(used_settings::FILE.into())
                 .or_default()
                 .add(&record);
@@ -321,7 +323,11 @@ impl Backup<'_> {
                 _ => Err(io_error(&self.data_dir.join(&file.name))(error)),
             })
         };
-        self.held.files.iter().map(size).sum()
+        // The copy reports a record that cannot be read.
+        let record = settings_record(self.data_dir).ok().flatten();
+        let record = record.unwrap_or_default();
+        let sizes = self.held.files.iter().map(size);
+        sizes.chain([Ok(record.len() as u64)]).sum()
     }
 
     fn end(&self) -> LogEnd {

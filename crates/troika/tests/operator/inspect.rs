@@ -53,6 +53,8 @@ fn broker(data_dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
     command.current_dir(data_dir);
     command.args(["serve", "--data-dir"]).arg(data_dir);
+    // The fixture has configured users.
+    command.arg("--forget-settings");
     ports::choose(&mut command, 0);
     command
 }

@@ -24,6 +24,8 @@ fn troika(data_dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
     command.current_dir(data_dir.parent().expect("a directory of the test"));
     command.args(["serve", "--data-dir"]).arg(data_dir);
+    // The fixture has configured users.
+    command.arg("--forget-settings");
     ports::choose(&mut command, 0);
     command
 }

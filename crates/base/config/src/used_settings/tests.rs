@@ -22,7 +22,7 @@ fn folder() -> tempfile::TempDir {
     let naming = format!("rocketmq.file = {:?}", dir.path().join("broker.conf"));
     for (name, text) in [
         ("a.toml", "retention.hours = 720"),
-        ("b.toml", ""),
+        ("b.toml", "data_dir = 'packaged'"),
         ("naming.toml", &naming),
         ("etc/rabbitmq.conf", "# No key."),
         ("activemq.xml", "<broker/>"),
@@ -59,7 +59,10 @@ fn a_start_needs_the_kinds_of_settings_that_the_last_one_had() {
         ("naming.toml", "b.toml", None),
         (USER, "", Some("TROIKA_USER")),
         (USER, "TROIKA__LOG__LEVEL=warn", Some("TROIKA_USER")),
-        (USER, "b.toml", None),
+        (USER, "b.toml", Some("TROIKA_USER")),
+        (USER, "a.toml", None),
+        (&format!("a.toml {USER}"), "a.toml", Some("TROIKA_USER")),
+        ("broker.conf", "b.toml", Some("/broker.conf")),
         ("TROIKA__RETENTION__HOURS=720", "", Some("__HOURS")),
         ("TROIKA__RETENTION__HOURS=720", USER, None),
         ("TROIKA__IO_THREADS=2 RABBITMQ_DEFAULT_USER=a", "", None),

@@ -214,9 +214,10 @@ impl Reloader {
             ServerTls::open(&config.tls)?;
             crate::net::tls::client::check_files(&config.bridges.tls)
         };
-        let data_dir = self.config.data_dir.clone();
+        let (data_dir, sources) = (self.config.data_dir.clone(), self.config.sources.clone());
         let on_same_data = |new: &ServerConfig| ServerConfig {
             data_dir: data_dir.clone(),
+            sources: sources.clone(),
             ..new.clone()
         };
         // Both the whole file, and what of it applies without a restart, must be safe.

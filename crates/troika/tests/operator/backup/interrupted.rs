@@ -35,14 +35,18 @@ fn a_restore_shows_its_progress_and_no_server_starts_after_it_was_killed() {
     let stalled = [dir, empty].map(|dir| {
         let mut restore = piped(dir, "restore - --replace").spawn().unwrap();
         let stdin = restore.stdin.as_mut().unwrap();
-        stdin.write_all(&bytes[..4096]).unwrap();
+        // The record of the settings comes first, and takes two blocks.
+        stdin.write_all(&bytes[..4096 + 1024]).unwrap();
         let segment = dir.join("data/restore.tmp/log/0000000001.log");
         until("the copy begins", || segment.exists());
         restore
     });
+    let record = fs::metadata(dir.join("data").join(config::used_settings::FILE));
+    let copied = indicatif::DecimalBytes(2560 + record.unwrap().len());
+    let progress = format!("troika: copying: {copied} of ");
     for mut restore in stalled {
         let mut lines = BufReader::new(restore.stderr.as_mut().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap().starts_with("troika: copying: 2.56 kB of ")));
+        assert!(lines.any(|line| line.unwrap().starts_with(&progress)));
         restore.kill().unwrap();
         restore.wait().unwrap();
     }

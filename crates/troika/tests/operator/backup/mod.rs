@@ -63,6 +63,7 @@ fn server_with(dir: &Path, numbers: RangeInclusive<u64>) -> OperatorServer {
 
 /// The numbers that a server in `dir` starts with.
 fn served(dir: &Path) -> Vec<u64> {
+    without_scrub(dir);
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     numbers(dir)

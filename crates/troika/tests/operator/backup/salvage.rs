@@ -124,6 +124,7 @@ fn back_up_without_admin(dir: &Path) -> OperatorServer {
 
 /// The users and the numbers of a server in `dir`.
 fn users_and_numbers(dir: &Path) -> (Vec<String>, Vec<u64>) {
+    super::without_scrub(dir);
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     let users = json(dir, "list users");
@@ -173,6 +174,7 @@ fn a_lost_checkpoint_brings_back_no_default_user() {
         let other = other.path();
         let said = warnings(other, &format!("restore ../{source} --salvage"));
         assert!(said.contains("\"admin\" are deleted"), "{source}: {said}");
+        super::without_scrub(other);
         for _ in 0..2 {
             let mut server = OperatorServer::start(other, "log", &[]);
             server.ready();

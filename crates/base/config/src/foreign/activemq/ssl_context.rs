@@ -6,7 +6,7 @@ use super::element::{CATALOG, XmlElement};
 use super::options::ConnectorOptions;
 use super::translator::XmlTranslator;
 use super::translator::XmlType::Text;
-use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
+use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
 use crate::foreign::catalog::fulfilled;
 use crate::foreign::java_options::JavaProperty;
 use crate::foreign::java_tls::JavaTlsOffer;

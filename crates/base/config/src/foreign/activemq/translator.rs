@@ -13,6 +13,7 @@ use super::placeholders::Placeholders;
 use super::properties;
 use crate::foreign::java_tls::JavaTlsOffer;
 use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
+pub(super) use crate::spelling::snake_case;
 
 /// Of all files that the first one names. A file counts each time that it is read, and with at least `READ_BYTES_MIN`.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -71,19 +72,6 @@ fn bytes(text: &str) -> Option<i64> {
         "g" | "gb" => 1 << 30,
         _ => return None,
     })
-}
-
-/// `inactiveTimeoutBeforeGC` becomes `inactive_timeout_before_gc`.
-pub(super) fn snake_case(name: &str) -> String {
-    let (mut snake, mut follows_small) = (String::new(), false);
-    for c in name.chars() {
-        if c.is_ascii_uppercase() && follows_small {
-            snake.push('_');
-        }
-        follows_small = c.is_ascii_lowercase();
-        snake.push(c.to_ascii_lowercase());
-    }
-    snake
 }
 
 /// The parts of a list with commas.
