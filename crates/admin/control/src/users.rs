@@ -24,7 +24,7 @@ use server::mailbox::{ControlHandle, TakeTopology};
 use server::setup::apply_changes::ApplyChanges;
 use server::setup::default_logins::after_command;
 use server::setup::users::{
-    TakePasswordRule, is_built_in, origin_after_change, secret_after_change,
+    TakePasswordRule, confinement, is_built_in, origin_after_change, secret_after_change,
 };
 
 use super::changes::change_in;
@@ -88,8 +88,21 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
         for some in changes.chunks(CHANGES_AT_ONCE) {
             Result::<(), _>::from_iter(server.apply(some.to_vec())?)?;
         }
-        Ok(())
+        confine(handle, list.password_hashes.keys().map(String::as_str))
     })
+}
+
+/// Keeps those of these users that have lost the tag `administrator` out of later virtual hosts.
+fn confine<'n>(
+    mut handle: &ControlHandle,
+    names: impl Iterator<Item = &'n str>,
+) -> Result<(), ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let changes = confinement(&topology, names.filter_map(|name| topology.user(name)));
+    if !changes.is_empty() {
+        Result::<(), _>::from_iter(handle.apply(changes)?)?;
+    }
+    Ok(())
 }
 
 /// Refuses a list whose new users would take the process beyond its memory limit.
@@ -197,7 +210,9 @@ fn set_user(
 ) -> Result<(), ControlError> {
     let rule = handle.ask(TakePasswordRule)?;
     let spec = with_change(spec, change, &rule)?;
-    apply_to_user(handle, TopologyChange::SetUser(spec))
+    let name = Arc::clone(&spec.name);
+    apply_to_user(handle, TopologyChange::SetUser(spec))?;
+    confine(handle, [&*name].into_iter())
 }
 
 fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {

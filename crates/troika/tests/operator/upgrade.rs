@@ -244,3 +244,66 @@ fn a_new_member_speaks_the_dialect_of_its_cluster() {
         }
     }
 }
+
+/// The settings with which 0.6.0 has written `configured`. A command has limited `narrowed` in `/`.
+const CONFIGURED: &str = r#"
+access.anonymous_networks = ["127.0.0.0/8"]
+users = [
+    { name = "ann", password = "sesame", tags = ["administrator"] },
+    { name = "shop", password = "sesame" },
+    { name = "narrowed", password = "sesame" },
+    { name = "watcher", password = "sesame", tags = ["monitoring"] },
+]
+"#;
+
+#[test]
+fn configured_users_of_0_6_0_keep_their_rights_and_get_no_more() {
+    for is_backup in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        if is_backup {
+            fs::create_dir(dir.join("copy")).unwrap();
+            let mut tar = Command::new("tar");
+            tar.arg("xzf").arg(fixture("7cabbc064/backup.tar.gz"));
+            assert!(
+                tar.current_dir(dir.join("copy"))
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+            done(dir, "restore copy");
+        } else {
+            copy(&fixture("7cabbc064/configured"), &dir.join("data"));
+        }
+        let said = refusal(command(dir));
+        assert!(said.contains("settings that define the user"), "{said}");
+        fs::write(dir.join("troika.toml"), CONFIGURED).unwrap();
+        let mut server = OperatorServer::start(dir, "log", &[]);
+        server.ready();
+        done(dir, "vhost add later");
+        let permissions = json(dir, "list permissions");
+        let permissions = permissions.as_array().unwrap().iter();
+        let line = |it: &serde_json::Value| {
+            ["user", "vhost", "read"]
+                .map(|key| it[key].as_str().unwrap())
+                .join(" ")
+        };
+        let mut found = Vec::from_iter(permissions.map(line));
+        found.sort();
+        let expected = "ann / .*, ann later .*, ann tenant .*, narrowed / ^own, narrowed tenant .*, shop / .*, \
+                        shop tenant .*, watcher / .*, watcher tenant .*";
+        assert_eq!(found.join(", "), expected);
+        let offsets = &json(dir, "group show billing")["offsets"][0];
+        assert_eq!(
+            [&offsets["consumer_offset"], &offsets["broker_offset"]],
+            [5, 20]
+        );
+        assert_eq!(
+            json(dir, "queue peek orders --limit 50")
+                .as_array()
+                .unwrap()
+                .len(),
+            20
+        );
+    }
+}

@@ -15,12 +15,15 @@ use crate::mailbox::{ControlHandle, LoopEnded, LoopView, WithView};
 use crate::setup::apply_changes::ApplyChanges;
 use crate::setup::node_config::in_default;
 use crate::setup::note::SetupNote;
-use crate::setup::users::{DEFAULT_USERS, confinement, has_default_password, is_built_in};
+use crate::setup::users::{DEFAULT_USERS, has_default_password, is_built_in};
 
 pub(super) const GUEST: &str = "guest";
 pub(super) const ADMIN: &str = "admin";
 pub(crate) const MARK: &str = "\0users/secured";
 pub(crate) const ACTIVEMQ_MARK: &str = "\0users/secured-activemq";
+pub(crate) const TAKEN_MARK: &str = "\0users/guest-taken";
+/// A command has taken `guest` away. Unlike the other marks, it outlasts settings that name anonymous clients.
+pub(super) const TAKEN: SetupNote<bool> = SetupNote::new(TAKEN_MARK);
 pub(super) const SECURED: SetupNote<bool> = SetupNote::new(MARK);
 /// `access.activemq_anonymous` is only a default. A follower cannot tell that from the shared settings.
 const ACTIVEMQ_SECURED: SetupNote<bool> = SetupNote::new(ACTIVEMQ_MARK);
@@ -68,8 +71,7 @@ pub(super) fn has_open_guest(topology: &Topology) -> bool {
     })
 }
 
-/// Runs a command that changes users. Then it ends the default logins if the command has ended `guest`, and
-/// keeps a former administrator out of later virtual hosts.
+/// Runs a command that changes users, and then ends the default logins if it has ended `guest`.
 pub fn after_command<T, E: From<LoopEnded>>(
     mut handle: &ControlHandle,
     command: impl FnOnce() -> Result<T, E>,
@@ -79,14 +81,13 @@ pub fn after_command<T, E: From<LoopEnded>>(
         (DefaultLogins::of(view.config), has_open_guest(topology))
     }))?;
     let result = command();
-    let topology = handle.take_topology()?;
-    let mut ending = logins.changes(&topology, had_guest);
+    let mut ending = logins.changes(&handle.take_topology()?, had_guest);
     // This member's file may not be in effect, so it must open nothing.
     ending.retain(|change| !matches!(change, TopologyChange::DeleteParameter { .. }));
-    let changes = [confinement(&topology), in_default(ending)].concat();
-    if !changes.is_empty() {
-        for refusal in handle.apply(changes)?.into_iter().filter_map(Result::err) {
-            tracing::error!("access that should end with this command remains: {refusal}");
+    if !ending.is_empty() {
+        let results = handle.apply(in_default(ending))?;
+        for refusal in results.into_iter().filter_map(Result::err) {
+            tracing::error!("the default logins have not ended with guest: {refusal}");
         }
     }
     result
@@ -118,7 +119,11 @@ impl DefaultLogins {
     pub fn changes(self, topology: &Topology, had_guest: bool) -> Vec<TopologyChange> {
         let has_ended = self.has_ended(topology, had_guest);
         let is_closed = (has_ended || is_secured(topology)) && !self.has_own_networks;
+        let is_taken = had_guest || matches!(self.absent_guest, AbsentGuest::MayBeTaken);
         let marks = [
+            TAKEN
+                .switch(topology, true)
+                .filter(|_| has_ended && is_taken),
             ACTIVEMQ_SECURED.switch(topology, is_closed && self.is_open_like_activemq),
             SECURED.switch(topology, is_closed),
         ];
@@ -145,6 +150,8 @@ impl DefaultLogins {
         let is_left = |name| topology.user(name).is_some_and(|it| it.loopback_only);
         !has_open_guest(topology)
             && (had_guest
+                || TAKEN.exists(topology)
+                || is_secured(topology)
                 || match self.absent_guest {
                     AbsentGuest::Secures => true,
                     AbsentGuest::WasTaken => topology.has_had_users() && !has_configured(),

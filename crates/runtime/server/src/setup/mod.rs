@@ -21,7 +21,7 @@ pub const LAST_BACKUP: &str = "\0backups/completed";
 
 /// The reserved parameters in which the server notes its setup and its backups. They are neither data nor a
 /// change to audit.
-pub(crate) const NOTES: [&str; 12] = [
+pub(crate) const NOTES: [&str; 13] = [
     LAST_BACKUP,
     accounts::RECORD,
     deletion_at_start::JOBS_MARK,
@@ -33,5 +33,6 @@ pub(crate) const NOTES: [&str; 12] = [
     user_entries::OWNED_RECORD,
     default_logins::MARK,
     default_logins::ACTIVEMQ_MARK,
+    default_logins::TAKEN_MARK,
     vhosts::RECORD,
 ];

@@ -28,7 +28,7 @@ use crate::auth::access::{ActivemqAnonymous, Anonymous};
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, WithView};
 use crate::setup::apply_changes::ApplyChanges;
-use crate::setup::default_logins::{ADMIN, DefaultLogins, GUEST, SECURED, is_secured};
+use crate::setup::default_logins::{ADMIN, DefaultLogins, GUEST, SECURED, TAKEN, is_secured};
 use crate::setup::node_config::in_default;
 use crate::setup::user_entries::{self, UserEntries, UserHistory};
 
@@ -78,7 +78,8 @@ impl UserChanges {
         });
         let (users, notes) = (in_default(self.users), in_default(self.notes));
         let mut changes = [users, self.revocations, grants.collect(), notes].concat();
-        changes.extend(confinement(&changed(topology, changes.clone())));
+        let after = changed(topology, changes.clone());
+        changes.extend(confinement(&after, after.users()));
         changes
     }
 
@@ -176,7 +177,8 @@ fn default_users(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'stati
     let mut users = topology.users();
     let is_new = match topology.user_count() {
         0 => !topology.has_had_users(),
-        _ => !is_secured(topology) && users.all(|user| is_configured(user) && !is_default(user)),
+        _ if is_secured(topology) || TAKEN.exists(topology) => false,
+        _ => users.all(|user| is_configured(user) && !is_default(user)),
     };
     let exists = |name: &&str| topology.user(name).is_some_and(|user| is_default(user));
     let wanted = DEFAULT_USERS.into_iter();
@@ -232,8 +234,9 @@ pub fn anonymous(config: &ServerConfig) -> Anonymous {
     let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
     let has_default_users = !config.has_own_users() || config.users.iter().all(is_of_console);
     let networks = match &config.access.anonymous_networks {
+        _ if config.ends_anonymous_networks() => Vec::new(),
         Some(networks) => networks.clone(),
-        None if has_default_users && !config.demands_logins() => Network::loopback(),
+        None if has_default_users => Network::loopback(),
         None => Vec::new(),
     };
     Anonymous {
@@ -362,11 +365,14 @@ fn displaced(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'static st
         .collect()
 }
 
-/// Gives each user that needs no permission, and is no administrator, stored permissions for the virtual hosts that it
-/// can enter now. Such a user is new, has lost the tag, or comes from release 0.6.0 or earlier.
-pub(crate) fn confinement(topology: &Topology) -> Vec<(NamespaceId, TopologyChange)> {
+/// Gives those of these users that need no permission, and are no administrators, stored ones for the virtual hosts
+/// that they can enter now. Such a user is new, has lost the tag, or comes from release 0.6.0 or earlier.
+pub fn confinement<'t>(
+    topology: &'t Topology,
+    users: impl Iterator<Item = &'t Arc<UserSpec>>,
+) -> Vec<(NamespaceId, TopologyChange)> {
     let mut changes = Vec::new();
-    for user in topology.users() {
+    for user in users {
         if user.needs_permissions || has_tag(user) {
             continue;
         }

@@ -124,7 +124,7 @@ impl OwnFile {
         {
             return lead.apply_all(users::amendments(&topology, &self.config)?.in_order(&topology));
         }
-        lead.apply_all(users::confinement(&topology))
+        lead.apply_all(users::confinement(&topology, topology.users()))
     }
 
     fn found_or_complete(

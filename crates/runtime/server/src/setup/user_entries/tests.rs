@@ -379,6 +379,22 @@ fn an_upgrade_closes_the_doors_that_have_outlasted_guest() {
 }
 
 #[test]
+fn a_taken_guest_outlasts_settings_that_name_networks() {
+    let mut server = Installation::new("");
+    let mut open = server.config("");
+    open.foreign.rocketmq_file = Some("broker.conf".into());
+    server.start_with(&open);
+    server.set_password("ops");
+    server.change("ops", |user| user.tags = vec!["administrator".into()]);
+    server.delete(GUEST);
+    assert_eq!(server.start_with(&open), "ops:own");
+    let mut named = server.config("");
+    named.access.anonymous_networks = Some(config::networks::Network::loopback());
+    assert_eq!(server.start_with(&named), "ops:own anonymous");
+    assert_eq!(server.start_with(&open), "ops:own");
+}
+
+#[test]
 fn a_default_user_without_its_tag_enters_no_later_virtual_host() {
     let mut server = Installation::new("");
     server.start("");
