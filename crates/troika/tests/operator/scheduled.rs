@@ -125,7 +125,7 @@ fn the_messages_of_a_deleted_user_arrive_and_its_repeating_jobs_pause() {
     done(dir, "user delete app");
 
     until("the message arrives", || {
-        shown(dir, "queue show once")["ready"] == 1
+        shown(dir, "queue show once")["queue"]["ready"] == 1
     });
     let is_named = || {
         let status = troika(dir, "status --json");

@@ -143,11 +143,11 @@ fn an_asynchronous_send_to_a_full_queue_gets_a_connection_error() {
 fn publishers_of_mqtt_and_amqp_10_are_refused_with_and_without_an_answer() {
     let (mut world, mut rocket) = with_topic();
     let body = "x".repeat(BYTES_MAX + 1);
-    for (qos, packet) in [(1, "PUBACK"), (0, "DISCONNECT")] {
+    for (qos, packet) in [(1, "puback #1 0x97"), (0, "disconnect 0x97")] {
         let mut client = MqttPeer::open(&mut world, mqtt_client::clean("c"));
         let publish = mqtt_client::message("t", &body, qos, qos.into());
         let answer = client.send(&mut world, MqttPacket::Publish(publish));
-        assert_refused(&[answer], packet);
+        assert!(answer.starts_with(packet), "{answer}");
     }
     for (settled, frame) in [(false, "rejected"), (true, "detach")] {
         let mut client = Amqp10Peer::open(&mut world);
@@ -160,7 +160,9 @@ fn publishers_of_mqtt_and_amqp_10_are_refused_with_and_without_an_answer() {
             transfer.more = parts.peek().is_some();
             answers.push(client.transfer(&mut world, transfer.clone(), part));
         }
-        assert_refused(&answers, frame);
+        let answer = answers.concat();
+        assert!(answer.contains(frame), "{answer}");
+        assert!(answer.contains("amqp:resource-limit-exceeded"), "{answer}");
     }
     assert_eq!(pulled(&mut world, &mut rocket), [0; 0]);
 }
@@ -257,17 +259,17 @@ fn a_stored_body_arrives_whole_or_is_skipped_with_a_warning() {
     client.call(&mut world, 1, &[bind("later")]);
     assert!(send(&mut client, &mut world, 16_000_000).contains("basic.nack"));
     world.advance_time(1000);
-    let warnings = |world: &mut GatewayHarness| {
-        let lines = world.take_log_lines();
-        lines
+    let warnings = |world: &GatewayHarness| -> u64 {
+        let met = world.topology().limits_met().report();
+        let own = met
             .iter()
-            .filter(|it| it.contains("fits no frame of RocketMQ: T, queue"))
-            .count()
+            .filter(|it| it.limit.name.contains("stored body"));
+        own.map(|it| it.times).sum()
     };
     assert_eq!(pulled(&mut world, &mut rocket), [16_000_000]);
-    assert_eq!(warnings(&mut world), 1);
+    assert_eq!(warnings(&world), 1);
 
-    // The later pops come after the leases of the earlier ones, which only the skipped message does not outlast.
+    // The second round comes after the leases of the first have expired. The skipped message does not come again.
     let mut sizes = std::collections::BTreeSet::new();
     for queue in ["0", "1", "2", "3"].repeat(2) {
         let changed = [("queueId", queue)];
@@ -281,5 +283,5 @@ fn a_stored_body_arrives_whole_or_is_skipped_with_a_warning() {
         world.advance_time(5000);
     }
     assert_eq!(Vec::from_iter(sizes), ["first".len(), 16_000_000]);
-    assert_eq!(warnings(&mut world), 1);
+    assert_eq!(warnings(&world), 2);
 }
