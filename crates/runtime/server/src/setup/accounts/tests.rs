@@ -20,7 +20,9 @@ fn config_with(file: Option<&str>) -> ServerConfig {
     let (mut config, mut content) = (ServerConfig::default(), PlainAcl::default());
     if let Some(text) = file {
         content.add(Path::new("f"), text.as_bytes()).unwrap();
-        config.plain_acl.files = vec!["f".into()];
+        // Some file must be found there.
+        config.plain_acl.files = vec!["Cargo.toml".into()];
+        content.versions = config.plain_acl.versions().unwrap();
     }
     config.plain_acl.content = Arc::new(content);
     config
