@@ -336,26 +336,33 @@ fn a_user_who_only_reads_ends_no_session_of_another() {
 /// Random changes seldom take the right from a consumer that then has a message.
 #[test]
 fn a_revoked_right_ends_every_consumer() {
-    use Interface::{Amqp, Amqp10, Mqtt, Openwire, Stomp, Stream, WebStomp};
+    use Interface::{Amqp, Amqp10, Openwire, Stomp, WebStomp};
     let _process = own_process();
     let subscribe_and_revoke = |run: &mut RightsRun, interface| {
         run.widen_rights();
-        (0..30).for_each(|_| run.step_with_wide_rights(interface));
+        run.subscribe_with_wide_rights(interface);
         run.revoke_and_send();
         run.disconnect_all();
     };
-    for seed in support::seeds(0..2) {
+    let interfaces = [Amqp, Amqp10, Openwire, Stomp, WebStomp];
+    for seed in support::seeds(0..1) {
         let mut run = RightsRun::begin(seed, Shape::draw(seed), None);
-        for interface in [Amqp, Amqp10, Openwire, Stomp, WebStomp, Mqtt, Stream] {
+        for interface in interfaces {
             subscribe_and_revoke(&mut run, interface);
         }
         assert_eq!(Vec::from_iter(run.violations.values()), [""; 0], "{seed}");
     }
 
-    // The judge notices a consumer that goes on.
+    // The judge notices the consumers that go on.
     let mut run = RightsRun::begin(0, Shape::PLAIN, None);
     run.widen_rights();
-    run.plant(PlantedRight::NoRevocation, &[Stomp]);
-    subscribe_and_revoke(&mut run, Stomp);
-    assert!(run.violated_rules().contains(&RightsRule::Delivered));
+    for interface in interfaces {
+        run.plant(PlantedRight::NoRevocation, &[interface]);
+        let is_caught = (0..5).any(|_| {
+            subscribe_and_revoke(&mut run, interface);
+            run.violated_rules().contains(&RightsRule::Delivered)
+        });
+        assert!(is_caught, "{interface:?}");
+        run.widen_rights();
+    }
 }

@@ -294,7 +294,22 @@ impl RightsRun {
         self.step_of(user, interface);
     }
 
-    fn step_of(&mut self, user: Rc<ModelUser>, interface: Interface) {
+    /// That user acts until one connection has made some subscriptions.
+    pub fn subscribe_with_wide_rights(&mut self, interface: Interface) {
+        let mut count = 0;
+        for _ in 0..200 {
+            count += usize::from(self.step_of(Rc::clone(&self.users[1]), interface));
+            if self.clients.is_empty() {
+                count = 0;
+            } else if count == 4 {
+                return;
+            }
+        }
+        panic!("no connection of {interface:?} subscribes");
+    }
+
+    /// Returns whether the user has subscribed.
+    fn step_of(&mut self, user: Rc<ModelUser>, interface: Interface) -> bool {
         self.chance.is_operator = user.is_operator();
         let is_theirs = |it: &ConnectedClient| {
             (it.party.user.name, it.party.interface) == (user.name, interface)
@@ -325,11 +340,13 @@ impl RightsRun {
             .subscribed_as
             .last()
             .is_some_and(|it| Rc::ptr_eq(it, &party.user));
-        if attempt.is_accepted && attempt.has(&Nature::Subscribes) && !is_known {
+        let has_subscribed = attempt.is_accepted && attempt.has(&Nature::Subscribes);
+        if has_subscribed && !is_known {
             party.subscribed_as.push(Rc::clone(&party.user));
         }
         let actor = party.clone();
         self.conclude(&actor, &attempt);
+        has_subscribed
     }
 
     pub fn change_rights(&mut self) {
@@ -397,6 +414,8 @@ impl RightsRun {
         }
         let before = std::mem::replace(&mut self.state, Rc::new(Observation::take(&self.server)));
         let testimonies = Vec::from_iter(self.clients.iter_mut().filter_map(testify));
+        let parties = self.clients.iter().map(|it| it.party.clone());
+        let revised = Vec::from_iter(parties.filter_map(|mut it| it.former.take().map(|_| it)));
         self.clients.retain_mut(|it| !it.client.wire().is_closed);
         let is_about_branches = |it: &Nature| {
             matches!(
@@ -411,6 +430,7 @@ impl RightsRun {
             actor,
             attempt,
             testimonies: &testimonies,
+            revised: &revised,
             before: &before,
             after: &self.state,
             jobs: has_other_jobs.then(|| observation::jobs(&self.server)),

@@ -68,7 +68,7 @@ impl RightsJudge {
                 Interface::Mqtt => may_change_subscription(step, binding),
                 _ => self.may_bind(actor, *source, *target, key),
             };
-            if ends_exist && !is_permitted() {
+            if ends_exist && !is_permitted() && self.revised_owner(*target, step).is_none() {
                 let (source, target) = (shown(step.holder(*source)), shown(step.holder(*target)));
                 let text = format!("the binding {key:?} from {source} to {target} is changed");
                 self.report(RightsRule::Changed, text);
@@ -80,10 +80,30 @@ impl RightsJudge {
                 "users or permissions are changed".into(),
             );
         }
+        self.check_kept_bindings(step);
         self.check_groups(step);
         self.check_tracking(step);
         self.check_jobs(step);
         self.check_branches(step);
+    }
+
+    /// The owner of an exclusive queue, if its rights change in this step. That can end its subscription.
+    fn revised_owner<'s>(&self, id: ObservedId, step: &JudgedStep<'s>) -> Option<&'s Party> {
+        let owner = step.revised.iter().find(|it| self.is_owner(it, id));
+        owner.filter(|_| self.holders[&id].is_exclusive)
+    }
+
+    /// An exclusive queue keeps only the bindings whose source its user may read.
+    fn check_kept_bindings(&mut self, step: &JudgedStep<'_>) {
+        for (source, target, key) in &step.after.bindings {
+            if let Some(owner) = self.revised_owner(*target, step)
+                && !self.may_take(owner, *source, *target, key)
+            {
+                let (source, target) = (shown(step.holder(*source)), shown(step.holder(*target)));
+                let text = format!("the binding {key:?} from {source} to {target} stays");
+                self.report(RightsRule::Changed, text);
+            }
+        }
     }
 
     fn check_creation(&mut self, id: ObservedId, holder: &ObservedHolder, step: &JudgedStep<'_>) {
@@ -165,16 +185,18 @@ impl RightsJudge {
         self.may_manage(step.actor, id)
             || step.testimonies.iter().any(is_cancelled)
             || leaving.any(ends_with)
+            || holder.is_auto_deleted && self.revised_owner(id, step).is_some()
             || shared_key(holder).is_some() && has_member_left(step)
             || group.is_some_and(|it| step.actor.may(RightTo::Configure, &holder.vhost, &it))
     }
 
-    fn may_bind(&self, actor: &Party, source: ObservedId, target: ObservedId, key: &str) -> bool {
+    /// Whether the party may have the messages that a binding takes from its source.
+    fn may_take(&self, actor: &Party, source: ObservedId, target: ObservedId, key: &str) -> bool {
         let (from, to) = (&self.holders[&source], &self.holders[&target]);
         let is_jms = JMS_SUBSCRIPTIONS
             .iter()
             .any(|it| to.named.name().starts_with(it));
-        let may_take = match self.origins[&source].role {
+        match self.origins[&source].role {
             HolderRole::Temporary => self.is_owner(actor, source),
             // The topics of a JMS subscriber are checked when it gets their messages.
             _ if is_jms && from.named.name() == TOPICS => {
@@ -185,7 +207,14 @@ impl RightsJudge {
                 &from.vhost,
                 &Named::keyed(from.named.name(), key),
             ),
-        };
+        }
+    }
+
+    fn may_bind(&self, actor: &Party, source: ObservedId, target: ObservedId, key: &str) -> bool {
+        let (to, may_take) = (
+            &self.holders[&target],
+            self.may_take(actor, source, target, key),
+        );
         let is_own =
             self.origins[&target].role != HolderRole::Ordinary && self.may_manage(actor, target);
         let is_open = !to.is_exclusive || self.is_owner(actor, target);

@@ -94,6 +94,8 @@ pub struct JudgedStep<'s> {
     pub actor: &'s Party,
     pub attempt: &'s Attempt,
     pub testimonies: &'s [Testimony],
+    /// The connections whose rights change in this step, with the new ones only.
+    pub revised: &'s [Party],
     pub before: &'s Observation,
     pub after: &'s Rc<Observation>,
     /// `None` if they have not changed.
