@@ -7,6 +7,7 @@ use toml::{Table, Value};
 
 use crate::ServerConfig;
 use crate::keys::value_of;
+use crate::trust::Trust;
 
 /// The keys of `[access]` that are written with their default values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -46,9 +47,18 @@ impl ServerConfig {
         self.demands_logins() && !is_rabbitmqs && !is_named
     }
 
-    /// Whether the demand also ends the default of `access.anonymous_networks`.
-    pub fn ends_anonymous_loopback(&self) -> bool {
-        self.demands_logins() && self.access.anonymous_networks.is_none()
+    /// Whether the demand also ends the anonymous networks: the default, or those that a `broker.conf` implies.
+    pub fn ends_anonymous_networks(&self) -> bool {
+        self.demands_logins() && !self.names_anonymous_networks()
+    }
+
+    /// The trust that a cluster has stored, after this node's demand. The shared settings do not show each demand.
+    pub fn trust_after_demand(&self, stored: Trust) -> Trust {
+        if stored == self.trust_without_demand() {
+            self.trust()
+        } else {
+            stored
+        }
     }
 
     /// The users whom the variables of ActiveMQ's images give only to the console, while clients need a login.
@@ -114,5 +124,6 @@ mod tests {
         );
         assert!(open.trust().admits_anybody() && !closed.trust().admits_anybody());
         assert_eq!(open.shared_text(), closed.shared_text());
+        assert_eq!(closed.trust_after_demand(open.trust()), closed.trust());
     }
 }

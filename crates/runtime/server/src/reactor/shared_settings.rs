@@ -20,19 +20,21 @@ impl Reactor {
         let Some(values) = cluster.settings.follow(event_loop.engine.topology())? else {
             return Ok(());
         };
-        let mut anonymous = values.anonymous();
-        // The hash of the shared settings does not show such a demand, so the stored ones may still have the default.
-        let is_default = anonymous.has_default_users && anonymous.networks == Network::loopback();
-        if is_default && self.lead.config.ends_anonymous_loopback() {
+        // The hash of the shared settings does not show each demand for logins, so the stored ones may lack it.
+        let (config, mut anonymous) = (&self.lead.config, values.anonymous());
+        let implied = config.access.anonymous_networks.clone();
+        if config.ends_anonymous_networks()
+            && anonymous.networks == implied.unwrap_or_else(Network::loopback)
+        {
             anonymous.networks.clear();
         }
+        let mut named_users = values.named_users.clone();
+        named_users.trust = config.trust_after_demand(named_users.trust);
         report::anonymous(anonymous.networks_in(event_loop.engine.topology()));
-        report::trust(&values.named_users.trust);
+        report::trust(&named_users.trust);
         event_loop.access.set_anonymous(anonymous);
         event_loop.access.password_rule = values.password_rule();
-        event_loop
-            .access
-            .set_named_users(values.named_users.clone());
+        event_loop.access.set_named_users(named_users);
         let shared = RetentionConfig {
             orders_default_hours: self.lead.config.retention.orders_default_hours,
             ..values.retention.clone()
