@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 
 use api::answer::{ConnectionRow, ServerStatus, SettingRow};
 use api::bridge::{BridgeKind, BridgeRow, BridgeState};
+use api::client::{ControlClient, ControlClientError};
 use api::request::ChangeRequest;
 use config::plugins::{
-    DISABLED_FILE, DisabledPlugins, EnabledPlugins, FEDERATION, SHOVEL, can_stop, is_needed_by,
-    read_disabled,
+    DISABLED_FILE, DisabledPlugins, EnabledPlugins, FEDERATION, SHOVEL, can_stop, is_exclusive,
+    is_needed_by, read_disabled,
 };
 
 use super::call::Call;
@@ -98,12 +99,14 @@ impl<'c> PluginSwitch<'c> {
         self.commanded.iter().any(|it| it == plugin)
     }
 
-    /// Returns the stopped plugins before and after.
+    /// Also enables the plugins that the `named` ones need. Returns the stopped plugins before and after.
     pub fn change(
         mut self,
-        enabled: &[&str],
+        named: &[&str],
         disabled: &[&str],
     ) -> Result<(DisabledPlugins, DisabledPlugins), CtlError> {
+        let is_needed = |plugin: &&str| named.iter().any(|it| is_needed_by(plugin, it));
+        let enabled = &Vec::from_iter(BUILT_IN.into_iter().filter(is_needed));
         let before = self.stopped();
         if self.call.remote().is_some() && disabled.is_empty() {
             self.check_started(enabled, &self.call.status()?)?;
@@ -113,9 +116,17 @@ impl<'c> PluginSwitch<'c> {
         let is_running = !self.settings.is_empty();
         if is_running {
             self.check_unused(disabled)?;
+        } else {
+            self.check_stopped(disabled, &before)?;
         }
         self.write_list(enabled, disabled)?;
-        self.write_commanded(enabled, disabled)?;
+        // Tools would disable a needed plugin again if it were explicit.
+        let explicit = if is_exclusive(&self.commanded) {
+            named
+        } else {
+            enabled
+        };
+        self.write_commanded(explicit, disabled)?;
         if is_running && enabled.iter().chain(disabled).any(|it| can_stop(it)) {
             self.call.set(ChangeRequest::ApplyPlugins)?;
             let status = self.call.status()?;
@@ -128,6 +139,28 @@ impl<'c> PluginSwitch<'c> {
     fn setting(&self, key: &str) -> Option<&serde_json::Value> {
         let row = self.settings.iter().find(|row| row.key == key);
         row.map(|row| &row.value)
+    }
+
+    /// For a server that has not answered. Fails if it runs, or if its data may have bridges of these plugins.
+    fn check_stopped(&self, disabled: &[&str], before: &DisabledPlugins) -> Result<(), CtlError> {
+        let Some(dir) = &self.data_dir else {
+            return Ok(());
+        };
+        if !matches!(
+            ControlClient::connect(dir),
+            Err(ControlClientError::NotRunning { .. })
+        ) {
+            return Err(refusal(
+                "the server does not answer, so no plugin has changed",
+            ));
+        }
+        let mut of_bridges = [SHOVEL, FEDERATION].into_iter();
+        match of_bridges.find(|it| disabled.contains(it) && !before.has(it)) {
+            Some(plugin) => Err(refusal(&format!(
+                "{plugin} cannot be disabled while the server is stopped: it may have bridges; start it first"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Fails if a plugin would go on serving.
@@ -200,11 +233,7 @@ impl<'c> PluginSwitch<'c> {
             return Ok(());
         };
         // A plugin ends with one that it needs, and is not enabled again with it.
-        let ends = |plugin: &str| {
-            disabled
-                .iter()
-                .any(|it| *it == plugin || can_stop(plugin) && is_needed_by(it, plugin))
-        };
+        let ends = |plugin: &str| disabled.iter().any(|it| is_needed_by(it, plugin));
         let stays = |plugin: &str| self.is_commanded(plugin) && !enabled.contains(&plugin);
         let after = BUILT_IN.into_iter().filter(|it| ends(it) || stays(it));
         let after = Vec::from_iter(after.map(String::from));

@@ -158,10 +158,9 @@ fn chosen(call: &Call) -> Vec<&str> {
 /// Enables these plugins with those that they need, and disables the `disabled` ones.
 fn configure(call: &Call, enabled: &[&str], disabled: &[&str]) -> Result<Answer, CtlError> {
     let is_needed = |plugin: &str| enabled.iter().any(|it| is_needed_by(plugin, it));
-    let enabled = Vec::from_iter(BUILT_IN.into_iter().filter(|it| is_needed(it)));
     let is_disabled = |plugin: &&str| disabled.contains(plugin) && !is_needed(plugin);
     let disabled = Vec::from_iter(BUILT_IN.into_iter().filter(is_disabled));
-    let (before, after) = PluginSwitch::read(call)?.change(&enabled, &disabled)?;
+    let (before, after) = PluginSwitch::read(call)?.change(enabled, &disabled)?;
     let lasting = Vec::from_iter(disabled.into_iter().filter(|it| !can_stop(it)));
     if !lasting.is_empty() {
         warn(&format!(

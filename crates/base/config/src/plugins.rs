@@ -44,6 +44,17 @@ const STOPPABLE: [(&str, &[ListenerName]); 9] = {
     ]
 };
 
+/// The plugins that need one of those.
+const DEPENDANTS: [&str; 7] = [
+    "rabbitmq_federation_management",
+    "rabbitmq_federation_prometheus",
+    "rabbitmq_shovel_management",
+    "rabbitmq_shovel_prometheus",
+    "rabbitmq_stream_management",
+    "rabbitmq_web_mqtt",
+    "rabbitmq_web_stomp",
+];
+
 /// The `enabled_plugins` of a server in place of RabbitMQ.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct PluginList {
@@ -69,7 +80,11 @@ impl DisabledPlugins {
     ) -> DisabledPlugins {
         let mut disabled = DisabledPlugins::default();
         for (plugin, listeners) in STOPPABLE {
-            let is_commanded = commanded.iter().any(|it| is_needed_by(it, plugin));
+            let is_named =
+                |it: &&str| is_exclusive(commanded) && !commanded.iter().any(|line| line == it);
+            let mut named = DEPENDANTS.into_iter().filter(is_named);
+            let is_commanded = commanded.iter().any(|it| is_needed_by(it, plugin))
+                && !named.any(|it| is_needed_by(plugin, it));
             if is_commanded || (listed.is_listed() && !listed.has(plugin)) {
                 let closed = listeners
                     .iter()
@@ -84,6 +99,14 @@ impl DisabledPlugins {
     pub fn has(&self, plugin: &str) -> bool {
         self.names.contains(&plugin)
     }
+}
+
+/// Whether [`DISABLED_FILE`] is from `set`, or from a tool that disables all that it does not name. Only these disable
+/// the library of federation. The operator has then named the other plugins, so those that they need keep running.
+pub fn is_exclusive(commanded: &[String]) -> bool {
+    commanded
+        .iter()
+        .any(|it| it == "rabbitmq_federation_common")
 }
 
 /// Whether a plugin stops when it is disabled.
@@ -160,6 +183,11 @@ mod tests {
         assert_eq!(
             served("", None, "rabbitmq_mqtt\nrabbitmq_management\n"),
             "metrics stomp web_stomp stream"
+        );
+        let of_set = "rabbitmq_federation_common rabbitmq_mqtt rabbitmq_stomp rabbitmq_web_stomp";
+        assert_eq!(
+            served("", None, of_set),
+            "management metrics activemq_api mqtt web_mqtt stream"
         );
         assert_eq!(served("", Some("[]."), ""), "");
         assert_eq!(

@@ -84,6 +84,22 @@ fn a_demand_for_logins_ends_the_default_ones_of_earlier_data() {
 }
 
 #[test]
+fn a_demand_for_logins_ends_the_networks_that_a_broker_conf_implies() {
+    for (demand, is_open) in [("", true), ("mqtt.allow_anonymous = false", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = format!(
+            "listeners = {{ bind = '127.0.0.1', stomp = 0 }}\nrocketmq.file = 'broker.conf'\n{demand}"
+        );
+        let files = [
+            ("troika.toml", &*settings),
+            ("broker.conf", "brokerIP1=10.0.0.5"),
+        ];
+        let (_server, at) = start(dir.path(), &files);
+        assert_eq!(stomp(at["stomp"], "").is_some(), is_open, "{demand}");
+    }
+}
+
+#[test]
 fn rabbitmq_keeps_only_guest_without_an_anonymous_user() {
     let dir = tempfile::tempdir().unwrap();
     let files = [
@@ -170,6 +186,13 @@ fn a_disabled_plugin_closes_its_ports_and_clients_until_it_is_enabled() {
     let (_server, at) = start(dir, &[]);
     let open = ["mqtt", "stomp", "management", "metrics"].map(|it| at.contains_key(it));
     assert_eq!(open, [true, false, false, false]);
+
+    assert_eq!(plugins(dir, "enable rabbitmq_web_stomp"), None);
+    let explicit = answer_of(dir, "rabbitmq-plugins -q list -E -m stomp");
+    assert_eq!(explicit, ["| rabbitmq_web_stomp"]);
+    assert_eq!(plugins(dir, "is_enabled rabbitmq_stomp"), None);
+    assert_eq!(plugins(dir, "disable rabbitmq_stomp"), None);
+    assert!(plugins(dir, "is_enabled rabbitmq_web_stomp").is_some());
 }
 
 #[test]
@@ -202,7 +225,7 @@ fn a_list_of_plugins_keeps_the_others_closed_until_a_command_adds_them() {
 fn no_shovel_starts_while_its_plugin_is_disabled() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let (_server, at) = start(dir, &[]);
+    let (server, at) = start(dir, &[]);
     let shovel = json!({"value": {"src-uri": "amqp://", "src-queue": "a", "dest-uri": "amqp://", "dest-queue": "b"}});
     let put = |name: &str| {
         let path = format!("/parameters/shovel/%2F/{name}");
@@ -220,6 +243,8 @@ fn no_shovel_starts_while_its_plugin_is_disabled() {
     assert!(fails(dir, "bridge resume one", 1).contains("enable rabbitmq_shovel"));
     assert_eq!(plugins(dir, "enable rabbitmq_shovel"), None);
     assert_eq!(put("two").status, 201);
+    drop(server);
+    assert!(plugins(dir, "disable --offline rabbitmq_shovel").is_some());
 }
 
 #[test]
