@@ -15,10 +15,10 @@ use gateway::frontend::Protocol;
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
 const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
-const NOT_AS_CREATOR: &str = "at this machine or a node of its cluster, only an administrator may choose another login than \
-    its own name and password over AMQP 0-9-1; a URI without a host needs no login";
-const NO_PASSWORD: &str = "unless bridges.allow lists it, only an administrator may choose another login than a password over \
-    AMQP 0-9-1, or a default password";
+const NOT_AS_CREATOR: &str = "at this machine or a node of its cluster, only an administrator may choose another \
+    login than its own name and password over AMQP 0-9-1; a URI without a host needs no login";
+const NO_PASSWORD: &str = "bridges.allow does not list it, so only an administrator may log in there without a \
+    password, with a default one, or over another protocol than AMQP 0-9-1";
 
 pub(crate) struct DialRules {
     pub config: BridgesConfig,
