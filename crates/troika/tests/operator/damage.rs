@@ -425,6 +425,7 @@ fn members_that_all_lack_a_part_of_their_state_name_a_salvage_that_serves() {
     let single = cluster.dir(leader).join("single");
     fs::create_dir(&single).unwrap();
     done(&single, "restore ../data --salvage");
+    fs::write(single.join("troika.toml"), "").unwrap();
     let _server = start(&single);
     assert_eq!(done(&single, "receive orders --count 1"), "order-kept\n");
     assert!(done(&single, "damage show").contains("lost log entries: 1"));
