@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use super::{served, server_with, shell, without_scrub};
+use super::{served, server_with, shell};
 use crate::control::{done, fails, warnings};
 
 const SEGMENT: &str = "log/0000000001.log";
@@ -49,7 +49,6 @@ fn a_copy_without_a_manifest_is_restored_only_with_the_end_of_its_log() {
     server.process.kill();
     for intact in ["whole", "data"] {
         let other = tempfile::tempdir_in(dir).unwrap();
-        without_scrub(other.path());
         done(other.path(), &format!("restore ../{intact}"));
         assert_eq!(served(other.path()), [4710, 4711, 4712], "{intact}");
     }
