@@ -156,6 +156,10 @@ fn find(options: &TraceOptions) -> Result<(), CommandFailure> {
             print_gaps(&timelines, shown.is_empty());
         }
     }
+    if !found.result.complete && found.rows.len() < limit {
+        let examined = count(found.result.examined.unwrap_or(0), "stored message");
+        return Err(format!("the search ended after 20 s and {examined}; more may match").into());
+    }
     Ok(())
 }
 
@@ -256,9 +260,7 @@ fn print_extent(found: usize, limit: usize, extent: &SearchExtent) {
     let examined = count(extent.examined.unwrap_or(0), "stored message");
     if found == limit {
         say!("more may match; --limit shows them, and --id or --key leaves bodies out");
-    } else if !extent.complete {
-        say!("the search ended after 20 s and {examined}; more may match");
-    } else if found == 0 {
+    } else if found == 0 && extent.complete {
         say!(
             "none of {examined} matches: it was acknowledged, has expired or never arrived\n\
              - `troika explain EXCHANGE KEY` shows how such a message would be routed\n\
