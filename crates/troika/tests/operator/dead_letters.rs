@@ -12,7 +12,7 @@ use crate::messages::{declare, ids, publish, ready, reject, reject_from};
 use crate::waiting::until;
 
 /// Sends a message, and lets its consumer fail until it has left the queue.
-fn poison(dir: &Path, queue: &str, failures: u64) {
+pub fn poison(dir: &Path, queue: &str, failures: u64) {
     done(dir, &format!("send queue://{queue} --body poison"));
     for _ in 0..failures {
         drop(HoldingConsumer::hold(dir, queue, 1));

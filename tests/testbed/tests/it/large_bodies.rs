@@ -158,7 +158,7 @@ fn publishers_of_mqtt_and_amqp_10_are_refused_with_and_without_an_answer() {
         let mut parts = message.chunks(60_000).peekable();
         while let Some(part) = parts.next() {
             transfer.more = parts.peek().is_some();
-            answers.push(client.transfer(&mut world, transfer.clone(), part));
+            answers.push(client.transfer(&mut world, transfer, part));
         }
         let answer = answers.concat();
         assert!(answer.contains(frame), "{answer}");

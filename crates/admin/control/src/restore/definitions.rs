@@ -9,9 +9,9 @@ use std::sync::Arc;
 use api::restore::{DEFINITIONS_MAX, DefinitionOutcome, RestoredDefinition, RestoredDefinitions};
 use broker::id::{Durability, NamespaceId};
 use broker::topology::{
-    AddressSpec, BindingSpec, BindingTarget, BindingTargetName, ComponentChange, NamespaceSpec,
-    PartitionsSpec, PolicySpec, QueueSpec, Router, Topology, TopologyAnswer, TopologyChange,
-    TopologyFact, TopologyScope,
+    AddressSpec, BindingSpec, BindingTarget, BindingTargetName, ComponentChange, DeadLetter,
+    NamespaceSpec, PartitionsSpec, PolicySpec, QueueSpec, Router, Topology, TopologyAnswer,
+    TopologyChange, TopologyFact, TopologyScope,
 };
 use declarations::rocketmq::topic::{WRITE, restore_mark};
 use server::mailbox::session::WORDS;
@@ -276,7 +276,7 @@ fn declared_queue(stored: QueueSpec) -> QueueSpec {
         queue_type: stored.queue_type,
         auto_delete: stored.auto_delete,
         implicit: stored.implicit,
-        for_replies: stored.for_replies,
+        for_replies: *stored.name == *DeadLetter::LAST_RESORT_QUEUE,
         declared_by: stored.declared_by,
         options: stored.options,
         arguments: stored.arguments,

@@ -18,7 +18,7 @@ use crate::limits_met::{Limit, LimitedParty};
 use crate::partition_body;
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
-    DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
+    DeadLetter, Overflow, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
 };
 
 /// The maximum number of deaths in an envelope; the oldest are dropped.
@@ -163,8 +163,7 @@ impl Node {
         let routed = targets.destinations.len();
         self.break_cycles(&envelope, reason, &mut targets.destinations);
         let in_cycles = routed - targets.destinations.len();
-        let is_lost = targets.is_empty() && !targets.found.is_duplicate() && !must_arrive;
-        if has_no_target || is_default_limit && is_lost {
+        if has_no_target || is_default_limit && !must_arrive && self.is_lost(&envelope, &targets) {
             let target = Destination::Queue(self.last_resort_queue(namespace)?);
             (envelope.persistent, envelope.expires) = (true, None);
             let (from, targets) = (queue.shard(), RepublishTargets::from(target));
@@ -224,6 +223,23 @@ impl Node {
             self.store_republished(from, &envelope, native, targets, None, records);
         }
         Ok(is_stored)
+    }
+
+    /// No target would keep the dead letter, or pass it on.
+    fn is_lost(&mut self, envelope: &Envelope<'_>, targets: &RepublishTargets) -> bool {
+        let body_size = envelope.body.end - envelope.body.start;
+        let drops = |destination: &Destination| {
+            let Destination::Queue(queue) = *destination else {
+                return false;
+            };
+            let spec = self.visible.queue_by_id(queue).map(|it| &it.spec);
+            let overflow = spec.and_then(|it| it.effective_options().overflow);
+            overflow != Some(Overflow::RefuseAndDeadLetter)
+                && self.refuses(queue, MessageTotals::default(), body_size)
+        };
+        targets.holds.is_empty()
+            && !targets.found.is_duplicate()
+            && targets.destinations.iter().all(drops)
     }
 
     /// Creates the queue if it is missing. Fails at the limit for the queues of all namespaces.

@@ -182,7 +182,7 @@ pub(super) fn link_from(
             ..*terminus
         })
     };
-    let reply_queue = queue.spec.for_replies.then(|| Arc::clone(&queue.spec.name));
+    let reply_queue = is_reply_queue(queue).then(|| Arc::clone(&queue.spec.name));
     let source = LinkSource {
         node: Rc::new(QueueSource {
             queue_type,
@@ -193,6 +193,11 @@ pub(super) fn link_from(
         selector: in_effect.selector,
     };
     Ok(AttachStep::Source(Box::new(source), answer))
+}
+
+/// The last resort of dead letters has the same flag, but belongs to no connection.
+fn is_reply_queue(queue: &Queue) -> bool {
+    queue.spec.for_replies && queue.spec.owner.is_some()
 }
 
 /// Each type of queue accepts the same options as in AMQP 0-9-1.
@@ -229,7 +234,7 @@ fn consumer_options(
         } else {
             AckMode::Manual
         },
-        exclusivity: if queue.spec.for_replies {
+        exclusivity: if is_reply_queue(queue) {
             Exclusivity::Exclusive
         } else {
             Exclusivity::Shared

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{MigrationSide, both};
 use crate::control::{done, fails};
+use crate::dead_letters::poison;
 use crate::http::call;
 use crate::server::free_address;
 use crate::waiting::{dial, until};
@@ -163,9 +164,11 @@ fn a_cutover_names_what_only_troika_holds() {
         "topic declare Events",
         "send Events --body x",
         "send mqtt://lamp --retain --body on",
+        "queue declare jobs --argument x-queue-type=quorum",
     ] {
         done(old.dir(), command);
     }
+    poison(old.dir(), "jobs", 21);
     let mut client = dial(stomp);
     let frames = "CONNECT\naccept-version:1.2\nlogin:admin\npasscode:admin\n\n\0\
                   SEND\ndestination:/queue/orders\nAMQ_SCHEDULED_DELAY:86400000\npersistent:true\n\nlater\0\
@@ -192,6 +195,7 @@ fn a_cutover_names_what_only_troika_holds() {
         "1 message in RocketMQ's topic \"Events\" in /",
         "1 retained message in /",
         "1 scheduled message in /",
+        "1 dead letter in amq.dead-letters in /",
     ] {
         assert!(
             report.contains(&format!("left at the source: {line}")),

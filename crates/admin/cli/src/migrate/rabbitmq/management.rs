@@ -176,17 +176,24 @@ impl SourceManagement {
     }
 
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandFailure> {
+        let url = &self.access.url;
+        let missing = || format!("{url}: this is not RabbitMQ's management API; {URL_FORM}").into();
+        self.find(path)?.ok_or_else(missing)
+    }
+
+    /// `None` if the source does not have that object.
+    pub fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, CommandFailure> {
         let (url, response) = (&self.access.url, self.call(Method::GET, path, None)?);
         let reason = match response.status().as_u16() {
             200 => match read_json(response) {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => return Ok(Some(answer)),
                 Err(error) => format!("the answer to /api/{path} cannot be read: {error}"),
             },
             401 | 403 => format!(
                 "the password is wrong, or the user is no administrator; {}",
                 login_advice("a user with the tag administrator")
             ),
-            404 => format!("this is not RabbitMQ's management API; {URL_FORM}"),
+            404 => return Ok(None),
             status => format!("/api/{path} has answered with status {status}"),
         };
         Err(format!("{url}: {}", shown_text(&reason)).into())

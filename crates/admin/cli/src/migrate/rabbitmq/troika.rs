@@ -1,5 +1,5 @@
-//! What a source that is Troika holds beyond RabbitMQ's objects: RocketMQ's topics, retained messages and JMS jobs.
-//! None of them is moved, so a cutover must not overlook them.
+//! What a source that is Troika holds beyond RabbitMQ's objects: RocketMQ's topics, retained messages, JMS jobs, and
+//! the dead letters without a target. None of them is moved, so a cutover must not overlook them.
 //!
 //! An earlier release lacks some of these routes, and a user may lack the permission. The cutover then reports what it
 //! has not counted.
@@ -18,6 +18,8 @@ pub(super) const NOT_CARRIED_OVER: &str = "not carried over from Troika: the mes
                                            protocols are converted to AMQP 0-9-1";
 /// The most that the source lists.
 const LISTED_MAX: u64 = 1000;
+/// It has the dead letters without a target, and is not in RabbitMQ's list of queues.
+const LAST_RESORT_QUEUE: &str = "amq.dead-letters";
 
 #[derive(Deserialize)]
 struct ScheduledMessages {
@@ -42,6 +44,11 @@ struct SourceTopic {
     name: String,
     /// A JMS topic keeps none.
     messages: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct SourceQueue {
+    messages: u64,
 }
 
 impl ScheduledMessages {
@@ -98,6 +105,12 @@ pub(super) fn leftovers(api: &SourceManagement, vhost: &str) -> Vec<Leftover> {
         Ok(_) | Err(_) => Leftover::unknown("scheduled", &format!("scheduled messages{place}")),
     };
     found.push(scheduled.delayed());
+    let place = format!(" in {LAST_RESORT_QUEUE}{place}");
+    let queue = api.find::<SourceQueue>(&format!("queues/{path}/{LAST_RESORT_QUEUE}"));
+    found.push(match queue.map(|it| it.map_or(0, |it| it.messages)) {
+        Ok(number) => Leftover::new("dead-letters", number, "dead letter", &place),
+        Err(_) => Leftover::unknown("dead-letters", &format!("dead letters{place}")),
+    });
     found
 }
 

@@ -353,7 +353,7 @@ impl<'r> MbeanServer<'r> {
     /// Queues that clients have named, without those behind topic subscriptions.
     pub fn queues(&self) -> impl Iterator<Item = DestinationMbean> + '_ {
         self.budget.note(self.topology.queue_count() * LOOK_STEPS);
-        self.scope().client_queues().filter_map(queue_mbean)
+        self.scope().queues().filter_map(queue_mbean)
     }
 
     /// Topics that were used since the start, and those of durable subscriptions.
