@@ -460,6 +460,8 @@ export interface DeathRow {
 export interface DefinitionNote {
   /** The field of the definitions that has the object, such as `queues`; `definitions` for the document itself. */
   category: string;
+  /** RabbitMQ's import would use what is left out, and an application could tell. */
+  is_noticed?: boolean;
   name: string;
   outcome: DefinitionOutcome;
   /** Why it is approximated or refused. */
@@ -820,7 +822,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "unroutable_dropped" | "redelivery_loop" | "dead_letter_loop" | "damage_reported" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "jobs_paused" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "unroutable_dropped" | "redelivery_loop" | "dead_letter_loop" | "damage_reported" | "unread_removed" | "other";
 
 export interface FlowEdge {
   from: string;
@@ -2664,6 +2666,8 @@ export interface ScheduleRow {
   cron?: string;
   /** Its `scheduledJobId`. */
   job: string;
+  /** The job repeats, and its sender is deleted or may not write to the destination. It sends nothing until that changes. */
+  paused?: boolean;
   period_ms: number;
   /** Deliveries after the next one; -1 if they never end. With `cron`, those after each of its times. */
   repeats: number;
