@@ -215,7 +215,10 @@ impl StatefulPods {
             let value = match text(&from["fieldRef"]["fieldPath"]) {
                 "metadata.name" => self.pod_name(pod),
                 "metadata.namespace" => NAMESPACE.into(),
-                _ if from.is_object() => secret_value(&secret["name"], &secret["key"])?.into(),
+                _ if from.is_object() => match secret_value(&secret["name"], &secret["key"]) {
+                    Err(_) if secret["optional"] == true => continue,
+                    value => value?.into(),
+                },
                 _ => all.iter().fold(
                     text(&variable["value"]).to_owned(),
                     |so_far, (name, value)| so_far.replace(&format!("$({name})"), value),
