@@ -9,9 +9,12 @@
 //! | a file of another broker | one of that broker, or a `troika.toml` with other keys, as after an import |
 //! | variables that count | any of those, or a `troika.toml` with other keys |
 //!
+//! Users and retention must also be set somewhere if the last start has set them. Only an edit of the same
+//! `troika.toml` removes them.
+//!
 //! Invariant: the record has names, and no values.
 //!
-//! Caveat: a file with other content is an order, even if the operator has named the wrong one. Release 0.6.0 wrote no
+//! Caveat: a file with other values is an order, even if the operator has named the wrong one. Release 0.6.0 wrote no
 //! record, so the server looks at the stored users of such data instead.
 
 #[cfg(test)]
@@ -48,6 +51,9 @@ const UNCOUNTED_KEYS: [&str; 13] = [
     "standby",
     "start_empty",
 ];
+
+/// Without these parts of the settings, a server deletes users or messages.
+const VITAL_SECTIONS: [&str; 2] = ["users", "retention"];
 
 /// Whose syntax a file has.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -148,7 +154,38 @@ impl UsedSettings {
         if !self.variables.is_empty() && next.variables.is_empty() && !is_rewritten {
             names.push(format!("the variables {}", self.variables.join(", ")));
         }
+        if names.is_empty() {
+            let lost = VITAL_SECTIONS.into_iter();
+            names.extend(lost.filter_map(|section| self.lost_source(section, next)));
+            names.dedup();
+        }
         (!names.is_empty()).then(|| names.join(" and "))
+    }
+
+    /// The file or variable that has set this section, if `next` lacks both the source and the section.
+    fn lost_source(&self, section: &str, next: &UsedSettings) -> Option<String> {
+        if next.has_in_file(section) || next.variable_of(section).is_some() {
+            return None;
+        }
+        if let Some(variable) = self.variable_of(section) {
+            return Some(format!("the variable {variable}"));
+        }
+        let file = self.files.get(&FileKind::Troika)?;
+        let is_edited = next.files.get(&FileKind::Troika) == Some(file);
+        (self.has_in_file(section) && !is_edited).then(|| file.clone())
+    }
+
+    fn has_in_file(&self, section: &str) -> bool {
+        self.own_keys.iter().any(|key| is_within(key, section))
+    }
+
+    fn variable_of(&self, section: &str) -> Option<&String> {
+        self.variables
+            .iter()
+            .rfind(|name| match key_of_variable(name) {
+                Some(key) => is_within(&key, section),
+                None => section == "users" && USER_VARIABLES.contains(&name.as_str()),
+            })
     }
 
     /// Refuses a start or a reload that lacks settings with which the data has run. Changes nothing.

@@ -80,7 +80,7 @@ use engine::clock::{Clock, since_boot};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::Alarms;
 
-use crate::auth::access::AccessRules;
+use crate::auth::access::{AccessRules, OpenDoors};
 use crate::error::ServerError;
 use crate::lifecycle::reload::Reload;
 use crate::logs::audit::AuditLog;
@@ -356,6 +356,7 @@ impl Reactor {
         );
         self.answer_cluster_requests();
         self.keep_shared_settings()?;
+        OpenDoors::keep(&mut self.event_loop);
         self.keep_serving_nodes();
         self.open_or_close_ports()?;
         self.start_reattaching();

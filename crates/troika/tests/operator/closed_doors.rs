@@ -84,6 +84,44 @@ fn a_demand_for_logins_ends_the_default_ones_of_earlier_data() {
 }
 
 #[test]
+fn clients_without_credentials_are_disconnected_when_their_door_closes() {
+    for (settings, stays) in [
+        ("", false),
+        ("access.anonymous_networks = ['127.0.0.0/8']", true),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = format!("listeners.stomp = 0\n{settings}");
+        let (_server, at) = start(dir.path(), &[("troika.toml", &settings)]);
+        done(
+            dir.path(),
+            "user add ops --password sesame --tags administrator",
+        );
+        done(dir.path(), "permission set ops .* .* .*");
+        let clients = ["", "ops:sesame"].map(|login| stomp(at["stomp"], login).unwrap());
+        done(dir.path(), "user delete guest");
+        for (mut client, stays) in clients.into_iter().zip([stays, true]) {
+            let _ = client.write_all(b"SUBSCRIBE\nid:1\ndestination:/queue/q\nreceipt:1\n\n\0");
+            let mut answer = Vec::new();
+            let _ = BufReader::new(&client).read_until(0, &mut answer);
+            let answer = String::from_utf8_lossy(&answer);
+            assert_eq!(answer.contains("RECEIPT"), stays, "{settings}: {answer}");
+        }
+    }
+}
+
+#[test]
+fn removing_the_last_configured_user_opens_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    for users in [OPS, "", ""] {
+        let settings = format!("listeners.stomp = 0\n{users}");
+        let (_server, at) = start(dir.path(), &[("troika.toml", &settings)]);
+        for login in ["", "guest:guest", "admin:admin"] {
+            assert!(stomp(at["stomp"], login).is_none(), "{login}");
+        }
+    }
+}
+
+#[test]
 fn a_demand_for_logins_ends_the_networks_that_a_broker_conf_implies() {
     for (demand, is_open) in [("", true), ("mqtt.allow_anonymous = false", false)] {
         let dir = tempfile::tempdir().unwrap();

@@ -22,6 +22,8 @@ fn folder() -> tempfile::TempDir {
     let naming = format!("rocketmq.file = {:?}", dir.path().join("broker.conf"));
     for (name, text) in [
         ("a.toml", "retention.hours = 720"),
+        ("moved.toml", "retention.hours = 100"),
+        ("users.toml", "[[users]]\nname = 'ann'\npassword = 'pw'"),
         ("b.toml", "data_dir = 'packaged'"),
         ("naming.toml", &naming),
         ("etc/rabbitmq.conf", "# No key."),
@@ -45,7 +47,10 @@ fn a_start_needs_the_kinds_of_settings_that_the_last_one_had() {
         ("a.toml", "", Some("/a.toml")),
         ("a.toml", USER, Some("/a.toml")),
         ("a.toml", "broker.conf", Some("/a.toml")),
-        ("a.toml", "b.toml", None),
+        ("a.toml", "b.toml", Some("/a.toml")),
+        ("a.toml", "moved.toml", None),
+        ("users.toml", "a.toml", Some("/users.toml")),
+        ("users.toml", &format!("b.toml {USER}"), None),
         ("etc/rabbitmq.conf", "", Some("/rabbitmq.conf")),
         ("etc/rabbitmq.conf", MOUNTED, None),
         ("etc/rabbitmq.conf", "a.toml", None),
@@ -60,11 +65,14 @@ fn a_start_needs_the_kinds_of_settings_that_the_last_one_had() {
         (USER, "", Some("TROIKA_USER")),
         (USER, "TROIKA__LOG__LEVEL=warn", Some("TROIKA_USER")),
         (USER, "b.toml", Some("TROIKA_USER")),
-        (USER, "a.toml", None),
+        (USER, "a.toml", Some("TROIKA_USER")),
+        (USER, "users.toml", None),
+        (USER, "TROIKA__RETENTION__HOURS=720", Some("TROIKA_USER")),
         (&format!("a.toml {USER}"), "a.toml", Some("TROIKA_USER")),
         ("broker.conf", "b.toml", Some("/broker.conf")),
         ("TROIKA__RETENTION__HOURS=720", "", Some("__HOURS")),
-        ("TROIKA__RETENTION__HOURS=720", USER, None),
+        ("TROIKA__RETENTION__HOURS=720", USER, Some("__HOURS")),
+        ("TROIKA__RETENTION__HOURS=720", "a.toml", None),
         ("TROIKA__IO_THREADS=2 RABBITMQ_DEFAULT_USER=a", "", None),
     ] {
         let dir = folder();

@@ -328,7 +328,7 @@ impl LoopQuery for EndRevokedClients {
 }
 
 /// Replaces the rules for clients without credentials and for bridges, the limits of connections and alarms,
-/// and the configuration of the next lead. Connected clients are not affected.
+/// and the configuration of the next lead.
 struct UseConfig(ServerConfig);
 
 impl LoopQuery for UseConfig {

@@ -167,18 +167,20 @@ impl DefinedUsers<'_> {
     }
 }
 
-/// The default users that must exist. They are created at the first start, and when the last user of the configuration
-/// is removed from a server that is not secured. Those that an operator deleted or changed are left alone.
+/// The default users that must exist. They are created at the first start. Those that an operator deleted or changed
+/// are left alone, and removing the users that have replaced them does not bring them back.
 fn default_users(topology: &Topology, defined: &DefinedUsers<'_>) -> Vec<&'static str> {
     let is_configured = |user: &UserSpec| user.origin == UserOrigin::Configuration;
     let is_default = |user: &UserSpec| {
         is_configured(user) && user.loopback_only && DEFAULT_USERS.contains(&&*user.name)
     };
+    let entries = &defined.config.users;
+    let stays = |user: &UserSpec| entries.iter().any(|it| *it.name == *user.name);
     let mut users = topology.users();
     let is_new = match topology.user_count() {
         0 => !topology.has_had_users(),
         _ if is_secured(topology) || TAKEN.exists(topology) => false,
-        _ => users.all(|user| is_configured(user) && !is_default(user)),
+        _ => users.all(|user| is_configured(user) && !is_default(user) && stays(user)),
     };
     let exists = |name: &&str| topology.user(name).is_some_and(|user| is_default(user));
     let wanted = DEFAULT_USERS.into_iter();

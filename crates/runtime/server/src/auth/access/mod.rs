@@ -9,6 +9,7 @@
 
 mod authenticator;
 pub mod chained;
+mod open_doors;
 mod outside;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ use crate::setup::default_logins::{is_activemq_secured, is_secured};
 use authenticator::Authenticator;
 use outside::LoginOrigin;
 
+pub(crate) use open_doors::OpenDoors;
 pub use outside::{DeviceNames, OutsideBackends};
 pub(crate) use worker_logins::{EndRevokedLogins, LoginNews, WorkerLogins};
 
@@ -95,6 +97,8 @@ impl ActivemqAnonymous {
 /// What the server itself adds to the users of the topology.
 pub struct AccessRules {
     anonymous: Anonymous,
+    /// The rules by which the connected clients were checked last.
+    open_doors: Option<OpenDoors>,
     /// Limits the log lines: a peer can fail to log in any number of times.
     denied_log: SourceThrottle,
     logins: RefCell<LoginThrottle>,
@@ -129,6 +133,7 @@ impl AccessRules {
     ) -> AccessRules {
         AccessRules {
             anonymous,
+            open_doors: None,
             denied_log: SourceThrottle::default(),
             logins: RefCell::new(LoginThrottle::recorded_in(
                 &remote.lockouts,
