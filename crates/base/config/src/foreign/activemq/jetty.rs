@@ -164,7 +164,8 @@ impl XmlTranslator<'_> {
 
     /// Most of Jetty's properties only tune it, and are not reported. So a misspelt safeguard must be looked for.
     fn refuse_mistyped(&mut self, place: &str, name: &str, safeguards: &[&str]) {
-        if let Some(meant) = mistyped(name, safeguards) {
+        // ActiveMQ's own file gives `rules` to its `RewriteHandler`. That is no mistyped `roles`.
+        if let Some(meant) = mistyped(name, safeguards).filter(|_| name != "rules") {
             let why = format!("Jetty has no such property; did you mean {meant}?");
             self.settings.note(place, name, Refused(why));
         }
