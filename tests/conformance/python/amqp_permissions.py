@@ -123,18 +123,20 @@ def topics(s):
 
 
 def taken(s):
-    """A consumer that was attached stays."""
+    """A consumer that was attached is cancelled."""
     dan, queue = Client(s, "dan"), s.name("perm-taken")
     dan.permit(EVERYTHING)
-    connection, bodies = dan.open(), []
+    connection, bodies, cancels = dan.open(), [], []
     channel = connection.channel()
     channel.queue_declare(queue)
+    channel.add_on_cancel_callback(cancels.append)
     channel.basic_consume(queue, lambda _c, _m, _p, body: bodies.append(body), auto_ack=True)
     dan.permit(NOBODY)
+    s.until("basic.cancel", lambda: connection.process_data_events(0.1) or cancels)
     operator = s.open().channel()
-    operator.basic_publish("", queue, b"still")
-    s.until("a delivery", lambda: connection.process_data_events(0.1) or bodies)
-    s.equal([b"still"], bodies, "after the permission was taken")
+    operator.confirm_delivery()
+    operator.basic_publish("", queue, b"private")
+    s.equal((b"private", []), (operator.basic_get(queue)[2], bodies), "after the permission was taken")
     operator.queue_delete(queue)
 
 
