@@ -970,7 +970,7 @@ export const reasons: Record<string, string> = {
   'bytes of a Jolokia request': 'Jolokia 请求的字节数',
   'bytes of a RocketMQ message': 'RocketMQ 消息的字节数',
   'bytes of a STOMP frame': 'STOMP 帧的字节数',
-  'bytes of a body for a RocketMQ topic': '发往 RocketMQ 主题的消息体字节数',
+  'bytes of a body for a topic': '发往 RocketMQ 主题的消息体字节数',
   'bytes of a delivery to a link': '向一条链路投递的字节数',
   'bytes of a destination': '目的地名称的字节数',
   'bytes of a key-value entry': '键值条目的字节数',

@@ -336,7 +336,9 @@ pub(super) fn set_permission(
     let topology = handle.ask(TakeTopology)?;
     let names = scope(&topology, &change.vhost)?;
     let change = TopologyChange::SetPermission(names.with_kept_rules(spec));
-    change_in(handle, names.namespace(), change).map(drop)
+    after_command(handle, || {
+        change_in(handle, names.namespace(), change).map(drop)
+    })
 }
 
 pub(super) fn delete_permission(

@@ -87,7 +87,8 @@ pub(super) fn written_keys(text: &str) -> Vec<&'static str> {
     // Only an invalid file gives an error.
     let _ = renamed::rename(&mut table, &ConfigOrigin::Flag);
     let _ = secret_files::read(&mut table, "");
-    all_keys().filter(|key| is_set(&table, key)).collect()
+    let keys = KEYS.iter().map(|key| key.name.as_str());
+    keys.filter(|key| is_set(&table, key)).collect()
 }
 
 #[cfg(test)]

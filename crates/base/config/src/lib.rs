@@ -117,7 +117,8 @@ section! {
         /// The server waits with closed ports while another one uses `data_dir`, and then
         /// [takes over](../operate/deploy.md#a-standby).
         standby: bool;
-        /// The server creates its data directory even [beside the data of another broker](../operate/deploy.md#beside-the-data-of-another-broker).
+        /// The server creates its data directory even
+        /// [beside the data of another broker](../operate/deploy.md#beside-the-data-of-another-broker).
         start_empty: bool;
         /// This many threads read and write the sockets of clients, and run their TLS.
         io_threads: Option<usize>, range(0..=64), unset("0 on up to 2 cores, else half the cores, at most 8");

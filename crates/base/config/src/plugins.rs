@@ -15,6 +15,8 @@ use crate::{ConfigError, ListenerName, ServerConfig};
 pub const DISABLED_FILE: &str = "disabled_plugins";
 pub const SHOVEL: &str = "rabbitmq_shovel";
 pub const FEDERATION: &str = "rabbitmq_federation";
+/// While a plugin has closed one of these, a port that detects protocols refuses its protocol, too.
+pub const PROTOCOL_LISTENERS: [ListenerName; 2] = [ListenerName::Mqtt, ListenerName::Stomp];
 
 /// ActiveMQ's ports for WebSocket serve both STOMP and MQTT, and its API can do what the management API can.
 const STOPPABLE: [(&str, &[ListenerName]); 9] = {

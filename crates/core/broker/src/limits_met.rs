@@ -41,7 +41,7 @@ impl Limit {
     /// The [account](crate::memory) has refused a request, or closed a connection.
     pub const MEMORY: Limit = Limit::set_by("share of the memory", "limits.memory_bytes");
     pub const COPIES: Limit = Limit::fixed("MB or 256 copies of a message");
-    pub const PARTITION_BODY: Limit = Limit::fixed("bytes of a body for a RocketMQ topic");
+    pub const PARTITION_BODY: Limit = Limit::fixed("bytes of a body for a topic");
     pub const NAME: Limit = Limit::fixed("bytes of a name or key");
     pub const SELECTOR: Limit = Limit::fixed("size of a selector");
     pub const PATTERN: Limit = Limit::fixed("size of a pattern");

@@ -108,6 +108,11 @@ fn admin_and_anonymous_clients_end_with_guest() {
             "rabbitmqctl set_user_tags guest; permission delete guest",
             "",
         ),
+        (
+            "",
+            "rabbitmqctl set_user_tags guest; permission set guest ^$ ^$ ^$",
+            "",
+        ),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();

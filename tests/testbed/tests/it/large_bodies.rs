@@ -18,7 +18,7 @@ use testbed::openwire_client::{OpenwireTestClient, queue, topic};
 use testbed::rocketmq_client::{RocketmqTestClient, pop_fields, pull_fields};
 use testbed::transcript::harness;
 
-const REFUSAL: &str = "the limit of 15728640 bytes of a body for a RocketMQ topic is reached";
+const REFUSAL: &str = "the limit of 15728640 bytes of a body for a topic is reached";
 
 fn bind(source: &str) -> Method<'_> {
     Method::ExchangeBind {

@@ -404,8 +404,8 @@ fn advisories_and_new_queues_outlast_an_outage_and_hold_up_no_request() {
             world.advance_time(1000);
         }
         assert_eq!(client.receive(world).concat(), "", "{pace:?}");
-        // A question that hangs is repeated each 30 s.
-        let repeats_max = if pace == BackendPace::Never { 140 } else { 35 };
+        // A question that hangs is repeated each 30 s. So is that of the consumers' review.
+        let repeats_max = 20 + if pace == BackendPace::Never { 140 } else { 35 };
         let repeats = world.backend().asked.take().len();
         assert!((1..=repeats_max).contains(&repeats), "{pace:?} {repeats}");
 

@@ -32,7 +32,8 @@ impl Node {
             // Publishing and transactions.
             Publish { token, omits_confirm, copies, producer, if_deleted, extras } => {
                 let has_extras = extras.is_some();
-                let publish = DecidedPublish { session, token, omits_confirm, copies, producer, if_deleted, has_extras };
+                let publish =
+                    DecidedPublish { session, token, omits_confirm, copies, producer, if_deleted, has_extras };
                 let is_recorded = self.recorder.is_on()
                     && extras.as_ref().is_none_or(|it| it.is_for_message())
                     && self.record_publish(session, copies, cx);

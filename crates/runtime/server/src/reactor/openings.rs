@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use broker::id::SessionId;
 use broker::limits_met::Limit;
-use config::{ListenerName, TransportOpening};
+use config::TransportOpening;
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{
     CloseMode, Connections, Logins, Peer, Protocol, StompDialect, UNAUTHENTICATED_BYTES_MAX,
@@ -58,7 +58,7 @@ impl Reactor {
     }
 
     fn lacks_plugin(&self, protocol: Protocol) -> bool {
-        let mut own = [ListenerName::Mqtt, ListenerName::Stomp].into_iter();
+        let mut own = config::plugins::PROTOCOL_LISTENERS.into_iter();
         own.any(|it| it.spec().protocol == Some(protocol.name()) && self.has_disabled(it))
     }
 

@@ -7,7 +7,7 @@
 //! The mark also closes what another broker's file leaves open because it has no access control. Settings that name
 //! anonymous clients are no default, and stay in effect.
 
-use broker::topology::{Topology, TopologyChange, UserOrigin};
+use broker::topology::{NamespaceAccess, Topology, TopologyChange, UserOrigin};
 use config::{ServerConfig, password};
 use declarations::rocketmq::acl_decision::{has_tag, is_administrator};
 
@@ -67,7 +67,21 @@ pub(super) fn has_open_guest(topology: &Topology) -> bool {
         !guest.is_disabled
             && !password::is_slow(&guest.password_hash)
             && password::verify(GUEST.as_bytes(), &guest.password_hash)
-            && (has_tag(guest) || topology.admits_anywhere(guest))
+            && (has_tag(guest) || has_any_right(topology))
+    })
+}
+
+/// Whether a permission of `guest` matches any name.
+fn has_any_right(topology: &Topology) -> bool {
+    let mut scopes = topology.namespaces().map(|it| topology.scope(it.id));
+    scopes.any(|names| match names.access(GUEST) {
+        NamespaceAccess::Refused => false,
+        NamespaceAccess::Full => true,
+        NamespaceAccess::Limited(permission) => {
+            let spec = &permission.spec;
+            let patterns = [&spec.configure, &spec.write, &spec.read];
+            patterns.iter().any(|it| !matches!(&***it, "" | "^$"))
+        }
     })
 }
 

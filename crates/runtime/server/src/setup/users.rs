@@ -594,8 +594,10 @@ mod tests {
         assert_eq!(start(&mut topology, &[]), [""; 0]);
         let ann = [UserConfig::new("ann", "one")];
         assert_eq!(start(&mut topology, &ann), ["-admin", "-guest", "+ann"]);
-        assert_eq!(start(&mut topology, &[]), ["-ann", "+guest", "+admin"]);
+        assert_eq!(start(&mut topology, &[]), ["-ann"]);
         // A configured user may have the name of a default one, without its restrictions.
+        let mut topology = empty();
+        start(&mut topology, &[]);
         let client = [UserConfig::new("guest", "sesame")];
         assert_eq!(start(&mut topology, &client), ["-admin", "+guest"]);
         assert!(!topology.user("guest").unwrap().loopback_only);

@@ -65,8 +65,8 @@ pub fn proxy_key_outcome(key: &str, value: &str) -> KeyOutcome {
             false => Omitted("RocketMQ has no such key".into()),
         }
     } else if is_class && !["", "null"].contains(&value) && !value.starts_with(APACHE_PACKAGE) {
-        Refused("Troika loads no Java class, and this one decides about access; give the brokers' users the same rights, \
-                 and remove the key".into())
+        Refused("Troika loads no Java class, and this one decides about access; give the brokers' users the same \
+                 rights, and remove the key".into())
     } else if tls::demands_more(key, value) {
         Refused("the proxy does not read it here; write it as an option -D in JAVA_OPT_EXT".into())
     } else {

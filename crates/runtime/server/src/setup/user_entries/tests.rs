@@ -256,7 +256,7 @@ fn an_entry_undoes_no_command_and_takes_its_user_along() {
     assert_eq!(server.start_with(&rotated), "app:two anonymous");
     let app = server.topology.user("app").unwrap();
     assert!(app.tags.is_empty() && app.signing_secret.is_none() && app.is_disabled);
-    assert_eq!(server.start(""), "admin:admin guest:guest anonymous");
+    assert_eq!(server.start(""), "");
     assert_eq!(server.start_with(&tagged), "app:one anonymous");
     server.delete("app");
     assert_eq!(server.start_with(&tagged), "anonymous");
