@@ -140,11 +140,10 @@ fn a_session_without_requests_does_not_return_with_the_tags_of_its_user() {
     let dir = tempfile::tempdir().unwrap();
     let (_server, api) = start(dir.path());
     let ctl = |words: &str| done(dir.path(), &format!("rabbitmqctl {words}"));
+    let [cookie, _] = log_in(api);
+    // A request would end the session itself. So this repeats until the server checks while the tags are gone.
     crate::waiting::until("the session has ended", || {
-        let [cookie, _] = log_in(api);
         ctl("set_user_tags guest none");
-        // A request would end the session itself, so there is no state to wait for.
-        std::thread::sleep(std::time::Duration::from_millis(1500));
         ctl("set_user_tags guest administrator");
         browse(api, "GET /api/queues", &[&cookie]).status == 401
     });

@@ -232,6 +232,8 @@ fn a_stuck_alarm_of_b3e03e10_ends_at_the_first_start() {
         dir.join("stuck.tar.gz"),
     )
     .unwrap();
+    let settings = "[[users]]\nname = 'ann'\npassword = 'sesame'\ntags = ['administrator']";
+    fs::write(dir.join("troika.toml"), settings).unwrap();
     // Less is free than the default limit of the alarm.
     let prepare =
         "tar xzf stuck.tar.gz -C disk && test $(df -B1 --output=avail disk | tail -1) -lt 50000000";
