@@ -11,7 +11,6 @@ use config::networks::Network;
 use config::trust::{Trust, TrustedNetwork, with_remedy};
 use config::{BridgesConfig, BridgesTlsConfig, ServerConfig, is_host_name};
 use gateway::dial::{ChosenLogin, DialFailure, DialFailureKind, Endpoint, EndpointTls};
-use gateway::frontend::Protocol;
 
 const NOT_LISTED: &str = "bridges.allow does not list it";
 const NOT_CHOSEN: &str = "without bridges.allow, only an administrator may choose a peer";
@@ -131,11 +130,11 @@ impl DialRules {
         Err(DialFailureKind::NotAllowed.at(endpoint, why))
     }
 
-    /// Only AMQP 0-9-1 always needs the right password. The other protocols can let an unknown user in by its address.
+    /// A protocol with anonymous clients can let an unknown user in by its address, so its password proves nothing.
     fn check_login(&self, endpoint: &Endpoint, ip: IpAddr) -> Result<(), DialFailure> {
         let login = match endpoint.chosen_login {
             None => return Ok(()),
-            Some(login) if endpoint.protocol == Protocol::Amqp => login,
+            Some(login) if !endpoint.protocol.spec().has_anonymous_clients => login,
             Some(_) => ChosenLogin::Unproven,
         };
         let is_own = || self.nodes.contains(&ip) || (self.is_of_this_machine)(ip);
@@ -253,6 +252,7 @@ mod tests {
     use std::path::Path;
 
     use gateway::bridges::BridgeUri;
+    use gateway::frontend::Protocol;
 
     use super::*;
 

@@ -257,10 +257,10 @@ fn an_entry_undoes_no_command_and_takes_its_user_along() {
     let app = server.topology.user("app").unwrap();
     assert!(app.tags.is_empty() && app.signing_secret.is_none() && app.is_disabled);
     assert_eq!(server.start(""), "");
-    assert_eq!(server.start_with(&tagged), "app:one anonymous");
+    assert_eq!(server.start_with(&tagged), "app:one");
     server.delete("app");
-    assert_eq!(server.start_with(&tagged), "anonymous");
-    assert_eq!(server.start_with(&rotated), "anonymous");
+    assert_eq!(server.start_with(&tagged), "");
+    assert_eq!(server.start_with(&rotated), "");
 }
 
 #[test]
