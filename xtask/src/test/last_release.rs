@@ -17,7 +17,16 @@ use conformance::{paths, process, releases};
 use crate::{cargo, target};
 
 /// The scenarios that must fail, each with the reason why the result that it expects was wrong.
-const CORRECTED: &[(&str, &str)] = &[];
+const CORRECTED: &[(&str, &str)] = &[
+    (
+        "amqp_permissions",
+        "it expects that a consumer outlasts its user's permission",
+    ),
+    ("amqp_migration", INCOMPLETE_CUTOVER),
+    ("migration from ActiveMQ", INCOMPLETE_CUTOVER),
+    ("rocketmq.Migration rocketmq-5.3", INCOMPLETE_CUTOVER),
+];
+const INCOMPLETE_CUTOVER: &str = "it expects that a cutover succeeds although it leaves something behind, or cannot verify its counts";
 
 /// Only the scenarios with this text in their names run.
 const FILTER_VARIABLE: &str = "TROIKA_RELEASE_FILTER";
