@@ -141,9 +141,11 @@ fn a_session_without_requests_does_not_return_with_the_tags_of_its_user() {
     let (_server, api) = start(dir.path());
     let ctl = |words: &str| done(dir.path(), &format!("rabbitmqctl {words}"));
     let [cookie, _] = log_in(api);
-    // A request would end the session itself. So this repeats until the server checks while the tags are gone.
     crate::waiting::until("the session has ended", || {
         ctl("set_user_tags guest none");
+        // The server checks once a second. A request would end the session itself, so there is no state to wait for.
+        let since = std::time::Instant::now();
+        crate::waiting::until("the next check", || since.elapsed().as_millis() > 1500);
         ctl("set_user_tags guest administrator");
         browse(api, "GET /api/queues", &[&cookie]).status == 401
     });

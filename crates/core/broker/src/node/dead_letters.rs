@@ -18,7 +18,7 @@ use crate::limits_met::{Limit, LimitedParty};
 use crate::partition_body;
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
-    DeadLetter, Overflow, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
+    DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
 };
 
 /// The maximum number of deaths in an envelope; the oldest are dropped.
@@ -232,9 +232,7 @@ impl Node {
             let Destination::Queue(queue) = *destination else {
                 return false;
             };
-            let spec = self.visible.queue_by_id(queue).map(|it| &it.spec);
-            let overflow = spec.and_then(|it| it.effective_options().overflow);
-            overflow != Some(Overflow::RefuseAndDeadLetter)
+            self.dead_letter_of_refused(queue).is_none()
                 && self.refuses(queue, MessageTotals::default(), body_size)
         };
         targets.holds.is_empty()
