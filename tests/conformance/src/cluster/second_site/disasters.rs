@@ -176,14 +176,21 @@ fn return_site(
     cluster.wait_until_whole()?;
     expect(leads(cluster) == before, "a node of the old site has led")?;
 
-    // Each folder may have a transaction more than the last.
+    // Each folder may have a transaction more than the last. Consumers have taken some of what the last has brought.
     for node in lost {
         let machine = &cluster.nodes[node];
         let kept = machine.on_disk("data/kept-1");
         if kept.exists() {
             let folder = format!("{}/disk/data/kept-1", machine.dir.display());
             cluster.wait("its messages are restored", |cluster| {
-                cluster.nodes[node].operate(&["restore", &folder, "--vhost", "/", "--yes"])
+                cluster.nodes[node].operate(&[
+                    "restore",
+                    &folder,
+                    "--vhost",
+                    "/",
+                    "--yes",
+                    "--partial",
+                ])
             })?;
             fs::remove_dir_all(&kept).map_err(at_path(&kept))?;
         }
