@@ -26,7 +26,8 @@ const CORRECTED: &[(&str, &str)] = &[
     ("migration from ActiveMQ", INCOMPLETE_CUTOVER),
     ("rocketmq.Migration rocketmq-5.3", INCOMPLETE_CUTOVER),
 ];
-const INCOMPLETE_CUTOVER: &str = "it expects that a cutover succeeds although it leaves something behind, or cannot verify its counts";
+const INCOMPLETE_CUTOVER: &str =
+    "it expects the exit code 0 of a cutover that leaves something behind";
 
 /// Only the scenarios with this text in their names run.
 const FILTER_VARIABLE: &str = "TROIKA_RELEASE_FILTER";
