@@ -234,8 +234,8 @@ section! {
         trust: Vec<TrustedNetwork>, kind(Kind::NETWORKS), since(4);
         /// OpenWire, STOMP, AMQP 1.0, MQTT and RocketMQ clients from these networks need no credentials.
         #[serde(with = "list::optional")]
-        anonymous_networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("loopback while no user is configured");
-        /// The users `guest` and `admin` exist while no user is configured.
+        anonymous_networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("loopback until a user is configured");
+        /// The users `guest` and `admin` exist until a user is configured.
         default_users: bool = true;
         /// These users can log in from this machine only.
         #[serde(with = "list")]
