@@ -75,6 +75,7 @@ pub mod shared_table;
 mod state_slice;
 pub mod streams;
 pub mod timeline;
+pub mod token_bucket;
 pub mod topology;
 pub mod unread_losses;
 pub mod unroutable;
