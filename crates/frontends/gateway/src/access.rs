@@ -3,6 +3,7 @@
 mod asker;
 mod grant_pattern;
 mod grants;
+mod home;
 mod lease;
 mod request_asker;
 mod user;

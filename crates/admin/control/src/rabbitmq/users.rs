@@ -121,6 +121,7 @@ impl UserDefinition {
                 .disabled
                 .unwrap_or(known.is_some_and(|known| known.is_disabled)),
             password_hash: hash.into(),
+            home: known.and_then(|known| known.home.clone()),
             ..UserSpec::created(&self.name)
         };
         if let Some(secret) = self.secret_key.as_deref().filter(|it| !it.is_empty()) {

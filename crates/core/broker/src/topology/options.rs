@@ -170,6 +170,7 @@ stored_options! {
         14 => connections_max,
         16 => channels_max,
         32 => is_disabled,
+        140 => home,
     }
     PermissionSpec {
         2 => namespace,

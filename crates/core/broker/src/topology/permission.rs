@@ -514,11 +514,22 @@ impl Topology {
 
     /// Whether a user may enter any namespace.
     pub fn admits_anywhere(&self, user: &UserSpec) -> bool {
-        let admits = |id| !matches!(self.scope(id).access(&user.name), NamespaceAccess::Refused);
-        match user.needs_permissions {
-            true => self.namespaces_with_grants(&user.name).any(admits),
-            false => self.namespaces().map(|namespace| namespace.id).any(admits),
-        }
+        self.namespaces_of(user).next().is_some()
+    }
+
+    /// The namespaces that a user may enter. It skips only those in which the user has a record.
+    pub fn namespaces_of(&self, user: &UserSpec) -> impl Iterator<Item = NamespaceId> {
+        let granted = user
+            .needs_permissions
+            .then(|| self.namespaces_with_grants(&user.name));
+        let all = (!user.needs_permissions).then(|| self.namespaces().map(|it| it.id));
+        let candidates = granted
+            .into_iter()
+            .flatten()
+            .chain(all.into_iter().flatten());
+        candidates.filter(move |id| {
+            !matches!(self.scope(*id).access(&user.name), NamespaceAccess::Refused)
+        })
     }
 
     fn check_permission_room(&self) -> Result<(), Refusal> {

@@ -8,6 +8,7 @@ use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::spec::TopologyFact;
 use super::text_limits::check_user_texts;
+use crate::node::MACHINE_VERSION_SEVENTH;
 use crate::refusal::{Refusal, ResourceKind};
 
 /// Begins the id of an outside user, and ends the backend in it. No name of a stored user begins with it.
@@ -54,6 +55,8 @@ pub struct UserSpec {
     pub connections_max: Option<u64>,
     /// The maximum number of channels on all connections; checked by the front ends that have some.
     pub channels_max: Option<u64>,
+    /// The name of the namespace that the user enters where a protocol names none. It outlasts that namespace.
+    pub home: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -105,6 +108,7 @@ impl UserSpec {
             needs_permissions: false,
             connections_max: None,
             channels_max: None,
+            home: None,
             unknown_options: Box::default(),
         }
     }
@@ -132,6 +136,10 @@ impl Topology {
             check_room("users", self.user_count(), self.limits().users)?;
         }
         check_user_texts(spec, known.map(|known| &**known))?;
+        if let Some(home) = &spec.home {
+            self.check_new_name(home)?;
+            self.require_version(MACHINE_VERSION_SEVENTH, "a user's home")?;
+        }
         let answer = TopologyAnswer::UserSet {
             created: known.is_none(),
         };

@@ -148,6 +148,15 @@ impl GrantPattern {
         Ok(GrantPattern(written.0, origin))
     }
 
+    /// The only name that it matches, if it is written as one.
+    pub(super) fn literal(&self) -> Option<&str> {
+        match &self.0.form {
+            PatternForm::Exact => Some(&*self.0.text),
+            PatternForm::Wildcard(parts) if parts.len() == 1 => Some(&*parts[0]),
+            PatternForm::Any | PatternForm::Wildcard(_) | PatternForm::Regex(_) => None,
+        }
+    }
+
     pub(super) fn is_any(&self) -> bool {
         matches!(self.0.form, PatternForm::Any)
     }

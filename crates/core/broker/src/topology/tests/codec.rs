@@ -326,6 +326,13 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             }),
             "0109 0175 0a0102 0c0101 0e0101 100102 00",
         ),
+        (
+            TopologyFact::UserSet(UserSpec {
+                home: Some("v".into()),
+                ..UserSpec::created("u")
+            }),
+            "0109 0175 0a0102 0c0101 8c010176 00",
+        ),
         (TopologyFact::UserRemoved { name: "u".into() }, "010a 0175"),
         (
             TopologyFact::PermissionSet(PermissionSpec {

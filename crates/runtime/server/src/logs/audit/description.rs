@@ -189,6 +189,7 @@ fn changed_fields(user: &UserSpec, before: Option<&UserSpec>) -> Value {
             user.is_disabled != known.is_disabled,
             user.is_disabled.into(),
         ),
+        ("home", user.home != known.home, user.home.as_deref().into()),
         (
             "max_connections",
             user.connections_max != known.connections_max,

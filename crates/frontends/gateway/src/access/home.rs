@@ -1,0 +1,90 @@
+//! The virtual host of a client whose protocol names none.
+//!
+//! It is the first of these:
+//!
+//! 1. The user's home: the stored one, or else the one that a login backend gives with the tag `home:VHOST`.
+//! 2. The protocol's default, if the user has rights there.
+//! 3. The only virtual host in which the user has rights.
+//!
+//! A home gives no rights. If it does not exist or the user may not enter it, the login is refused, so that no client
+//! works in another team's virtual host by mistake. A connection stays where it has entered.
+//!
+//! # Caveats
+//!
+//! Step 3 needs a list of the user's virtual hosts. A backend that is asked for each right has none, and neither have
+//! grants with a wildcard in place of the virtual host.
+
+use std::collections::BTreeSet;
+
+use broker::topology::{NamespaceAccess, Topology};
+
+use super::{Grants, RightsSource, User, UserKind};
+
+/// Begins the tag by which a login backend gives a user a home.
+const HOME_TAG: &str = "home:";
+
+impl User {
+    /// The name of the virtual host that a client enters if it names none. The caller checks the rights as for a named
+    /// one, and adds [`User::home_hint`] to a refusal.
+    pub fn choose_vhost<'a>(&'a self, topology: &'a Topology, default: &'a str) -> &'a str {
+        if let Some(home) = self.home(topology) {
+            return home;
+        }
+        let usual = topology.namespace(default);
+        let only = match self.rights() {
+            RightsSource::Stored => {
+                let access = usual.map(|it| self.access(topology.scope(it.id)));
+                let is_refused = access.is_none_or(|it| matches!(it, NamespaceAccess::Refused));
+                let stored = topology.user(self.id()).filter(|_| is_refused);
+                stored
+                    .and_then(|it| single(topology.namespaces_of(it)))
+                    .map(|id| topology.namespace_name(id))
+            }
+            RightsSource::Granted(grants) if !grants.in_vhost(default, None).admit() => {
+                only_granted(grants, topology)
+            }
+            RightsSource::Granted(_) | RightsSource::Asked(_) => None,
+        };
+        only.unwrap_or(default)
+    }
+
+    /// The remedy for a client that may not enter the virtual host of [`User::choose_vhost`].
+    pub fn home_hint(&self, topology: &Topology) -> String {
+        let name = self.name();
+        match self.home(topology) {
+            Some(home) => format!(
+                "the user's home, virtual host \"{home}\", must exist, and the user needs a permission in it"
+            ),
+            None if self.kind == UserKind::Outside => {
+                format!(
+                    "the login backend can choose the user's virtual host with the tag {HOME_TAG}VHOST"
+                )
+            }
+            None => format!(
+                "the user needs a permission, and with several also a home: `troika user set {name} --home VHOST`"
+            ),
+        }
+    }
+
+    fn home<'a>(&'a self, topology: &'a Topology) -> Option<&'a str> {
+        let stored = topology
+            .user(self.id())
+            .filter(|_| self.kind != UserKind::Connector);
+        let given = || self.tags.iter().find_map(|tag| tag.strip_prefix(HOME_TAG));
+        let home = stored.and_then(|it| it.home.as_deref());
+        home.or_else(|| self.backend().and_then(|_| given()))
+    }
+}
+
+fn only_granted<'a>(grants: &'a Grants, topology: &Topology) -> Option<&'a str> {
+    let names: Option<BTreeSet<_>> = grants.iter().map(|it| it.vhost.literal()).collect();
+    single(
+        names?
+            .into_iter()
+            .filter(|name| topology.namespace(name).is_some()),
+    )
+}
+
+fn single<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    items.next().filter(|_| items.next().is_none())
+}
