@@ -2,6 +2,7 @@
 
 use api::answer::AuditRow;
 use api::json::to_json;
+use api::names::DEFAULT_VHOST;
 use api::question;
 use clap::Args;
 use terminal::say::say;
@@ -16,9 +17,13 @@ use crate::failure::CommandFailure;
 /// Purged, moved and deleted messages are changes, too. Temporary objects are shown only if messages
 /// were deleted with them.
 ///
-/// Each node remembers the last changes that it has served. log.audit_file keeps all of them.
+/// The list has the last changes of all nodes. log.audit_file keeps all of them. With a profile, a user
+/// who is no administrator sees those in its virtual hosts.
 #[derive(Args)]
 pub struct ChangesOptions {
+    /// Only changes in this virtual host [default: all]
+    #[arg(long, value_name = "NAME")]
+    vhost: Option<String>,
     /// Only changes whose object, user or action contains this text
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
@@ -35,7 +40,10 @@ const COLUMNS: [&str; 6] = ["time", "user", "address", "action", "name", "detail
 
 pub fn changes(options: &ChangesOptions) -> Result<(), CommandFailure> {
     options.watch.run(|| {
-        let mut changes = options.server.ask(&question::read_audit())?.rows;
+        let mut changes = read(&options.server)?;
+        if options.vhost.is_some() {
+            changes.retain(|change| change.vhost == options.vhost);
+        }
         if let Some(text) = &options.name {
             changes.retain(|change| is_about(change, text));
         }
@@ -51,6 +59,22 @@ pub fn changes(options: &ChangesOptions) -> Result<(), CommandFailure> {
         say!("{} of {}", last.len(), count(total as u64, "change"));
         Ok(())
     })
+}
+
+/// The oldest change is the first. Warns of the nodes whose changes are missing.
+fn read(server: &ServerOptions) -> Result<Vec<AuditRow>, CommandFailure> {
+    if let Some(profile) = server.profile()
+        && let Some((mut rows, warnings)) = server
+            .remote_server(&profile)?
+            .get::<Vec<AuditRow>>("/troika/changes")?
+    {
+        super::warn(&warnings);
+        rows.reverse();
+        return Ok(rows);
+    }
+    let found = server.ask(&question::read_audit())?;
+    super::warn(&found.result.warnings());
+    Ok(found.rows)
 }
 
 fn is_about(change: &AuditRow, text: &str) -> bool {
@@ -84,10 +108,12 @@ fn author(change: &AuditRow) -> String {
     }
 }
 
-/// What was set, how many messages were affected, and why the change was refused.
+/// The virtual host unless it is the default one, what was set, how many messages were affected, and why the change was refused.
 fn details(change: &AuditRow) -> String {
     let refused = change.refused.as_deref();
+    let vhost = change.vhost.as_deref().filter(|it| *it != DEFAULT_VHOST);
     let parts = [
+        vhost.map(|vhost| format!("in {}", shown_text(vhost))),
         change.value.as_ref().map(shown),
         change.messages.map(|messages| count(messages, "message")),
         refused.map(|reason| format!("refused: {}", shown_text(reason))),

@@ -29,6 +29,7 @@ use config::authorities::SystemAuthorities;
 use config::toml_mistake;
 use rustls::crypto::aws_lc_rs;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::Agent;
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
@@ -279,10 +280,7 @@ impl RemoteServer {
         let sent = sent.timeout_global(Some(wait)).build();
         let sent = sent.header("authorization", &self.authorization);
         let sent = sent.content_type("application/json").send(&body[..]);
-        let response = sent.map_err(|error| CommandFailure {
-            text: format!("{} does not answer: {error}", self.url),
-            exit_code: CommandFailure::UNREACHABLE,
-        })?;
+        let response = sent.map_err(|error| self.silence(&error))?;
         let status = response.status();
         let body = response.into_body().into_reader();
         if status.as_u16() != 200 {
@@ -293,11 +291,43 @@ impl RemoteServer {
         Ok((rows, result))
     }
 
+    /// Reads a route that is open to more users than administrators. `path` is below `/api`. Returns the answer with
+    /// its warnings, or `None` if no leader can answer.
+    pub(crate) fn get<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<(T, Vec<String>)>, CommandFailure> {
+        let sent = self.agent.get(format!("{}/api{path}", self.url));
+        let sent = sent.header("authorization", &self.authorization).call();
+        let (head, body) = sent.map_err(|error| self.silence(&error))?.into_parts();
+        let body = BufReader::new(body.into_reader());
+        let answer = match head.status.as_u16() {
+            200 => serde_json::from_reader(body),
+            503 => return Ok(None),
+            status => return Err(self.refusal(status, body)),
+        };
+        let answer = answer.map_err(|error| format!("{}: unreadable answer: {error}", self.url))?;
+        // A header has the form `299 - "text"`.
+        let headers = head.headers.get_all("warning").into_iter();
+        let texts = headers.filter_map(|header| header.to_str().ok()?.split('"').nth(1));
+        Ok(Some((answer, texts.map(str::to_owned).collect())))
+    }
+
+    fn silence(&self, error: &ureq::Error) -> CommandFailure {
+        CommandFailure {
+            text: format!("{} does not answer: {error}", self.url),
+            exit_code: CommandFailure::UNREACHABLE,
+        }
+    }
+
     fn refusal(&self, status: u16, body: impl Read) -> CommandFailure {
         let answer = serde_json::from_reader(body).unwrap_or(Value::Null);
         let text = match (status, answer["reason"].as_str()) {
             (401, Some(NOT_ADMINISTRATOR)) => {
                 "the profile's user is not an administrator".to_owned()
+            }
+            (401, Some("Not management user")) => {
+                "the profile's user has no tag for the HTTP API".to_owned()
             }
             (401, _) if self.authorization.starts_with(BEARER) => {
                 "the profile's token is refused; the server's log says why".to_owned()

@@ -30,6 +30,11 @@ impl<'t> AuthorRights<'t> {
         self.0.as_ref()
     }
 
+    /// Whether the author may enter the virtual host.
+    pub fn enters(&self) -> bool {
+        self.0.as_ref().is_none_or(StoredRights::is_admitted)
+    }
+
     pub fn check(&self, action: Action, resource: Resource<'_>) -> Result<(), ControlError> {
         Ok((self.0.iter()).try_for_each(|rights| rights.check(action, resource))?)
     }

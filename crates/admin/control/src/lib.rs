@@ -12,7 +12,7 @@
 //! - `change_request`: passes each change to its module.
 //! - `changes`: changes of queues and connections. `addresses`, `bindings`, `policies`, `parameters`,
 //!   `users`, `groups`, `group_offsets` and `definitions` have those of their objects, `runtime` those
-//!   of alarms and limits. `operations` tells the audit log what else operators have done.
+//!   of alarms and limits. `operations` tells the audit log what else operators have done, and `audit` reads it.
 //! - [`object_change`]: declares, deletes, binds and purges, for an operator or for a user.
 //!   [`amqp_session`]: the connection of such a user.
 //! - [`bridges`]: shovels, upstreams and network connectors, with their status.
@@ -38,6 +38,7 @@ pub(crate) mod access_lists;
 mod addresses;
 mod affiliation;
 pub mod amqp_session;
+mod audit;
 mod author;
 pub(crate) mod backups;
 mod bindings;

@@ -4,10 +4,12 @@
 use std::time::Instant;
 
 use api::operation::{ChangeReporter, Operation};
+use broker::id::NamespaceId;
 use serde_json::Value;
 use server::logs::audit::{AuditedAction, ChangeOrigin, shorten};
 use server::mailbox::ControlHandle;
 
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 
 /// Writes a request and its result to the server's log, without passwords and contents of messages.
@@ -71,15 +73,24 @@ pub(super) fn record_action(handle: &ControlHandle, done: AuditedAction) {
 }
 
 fn send(handle: &ControlHandle, done: AuditedAction, unless_refused_since: Option<Instant>) {
-    let author = handle.author();
+    let (author, namespace) = (handle.author(), namespace_of(handle, &done));
     // Fails only if the server is stopping.
     let _ = handle.ask_in_any_role(move |view| {
         let by = author.as_deref();
         let by = by.map_or(ChangeOrigin::Operator, ChangeOrigin::HttpApi);
         if !unless_refused_since.is_some_and(|since| view.audit.has_refused(&done, &by, since)) {
-            view.audit.write(done, by);
+            view.audit.write_in(namespace, done, by);
         }
     });
+}
+
+/// The virtual host whose users see the line. They do not see the attempts of a user who may not enter it.
+fn namespace_of(handle: &ControlHandle, done: &AuditedAction) -> Option<NamespaceId> {
+    let vhost = done.vhost.as_deref()?;
+    let topology = handle.topology_in_any_role().ok()?;
+    let id = topology.namespace(vhost)?.id;
+    let enters = || AuthorRights::of(handle, topology.scope(id)).enters();
+    (done.refused.is_none() || enters()).then_some(id)
 }
 
 #[cfg(test)]

@@ -428,8 +428,10 @@ impl ControlState {
                 }
                 Ok(to_json(&LogPosition { next }))
             }
-            ControlRequest::ReadAudit => {
-                self.changes.rows().iter().map(to_json).for_each(emit);
+            ControlRequest::ReadAudit => result(crate::audit::list(self, emit)),
+            ControlRequest::OwnAudit { vhost_ids } => {
+                let rows = self.changes.rows_in(vhost_ids.as_deref());
+                rows.iter().map(to_json).for_each(emit);
                 Ok(json!({}))
             }
             ControlRequest::ReadMbeans(query) => match self.read_mbeans.get() {

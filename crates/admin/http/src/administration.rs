@@ -1,5 +1,5 @@
 //! What administrators read about the server: its log, who changed what, the settings, the
-//! certificates, and all of it in one file for a report.
+//! certificates, and all of it in one file for a report. Other users read only the changes in their virtual hosts.
 
 use api::answer::{AuditRow, CertificateRow, LogExcerpt, SettingRow};
 use api::question;
@@ -20,7 +20,20 @@ pub(super) fn log(request: &ApiRequest) -> ApiResult<LogExcerpt> {
 
 /// The newest change is the first, unless the request has another order.
 pub(super) fn changes(request: &ApiRequest) -> ApiResult<RowList<AuditRow>> {
-    let mut rows = request.node.control.changes.rows();
+    let found = request.ask(&question::read_audit())?;
+    request.warnings.relay(&found.result.warnings());
+    let (mut rows, user) = (found.rows, &request.user);
+    if let Some(vhost) = request.head.path("vhost") {
+        request.scope().ok_or_else(ApiError::no_object)?;
+        rows.retain(|row| row.vhost.as_deref() == Some(vhost));
+    }
+    // As in the list of connections, the addresses of other users need the tag `monitoring`.
+    for row in rows.iter_mut().filter(|_| !user.is_monitoring()) {
+        let author = (row.user.as_deref(), row.backend.as_deref());
+        if author != (Some(user.name.as_str()), user.identity.backend()) {
+            row.address = None;
+        }
+    }
     rows.reverse();
     list::reply_rows_by(request, rows, &[])
 }

@@ -452,7 +452,9 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/certificates":
         get(Administrator, administration::certificates, "Certificates, and when they expire") by NodeForAdministrator;
     "/troika/log": get(Administrator, administration::log, "The last lines of the log") by NodeForAdministrator;
-    "/troika/changes": get(Administrator, administration::changes, "Who changed what, and when");
+    "/troika/changes":
+        get(Vhost, administration::changes, "Who changed what, and when, in the virtual hosts of the user");
+    "/troika/changes/{vhost}": get(Vhost, administration::changes, "The changes in a virtual host");
     "/troika/report":
         get(Administrator, administration::report, "The state of the server in one file, for a report")
             by NodeForAdministrator;

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::answer::{
-    AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome, ChannelRow,
-    ConnectionRow, ConsumerRow, DamageSummary, DeadLetterRow, DeadLetterTotal, Diagnosis,
-    DiskReport, DiskStatus, ExchangeRow, Explanation, FreedTable, GroupRow, LogLine, LogPosition,
-    MemoryHolders, MemoryOfNodes, MessageRow, MetLimitRow, OpenedTap, PolicyPreview, QueueRow,
-    RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup, ShownQueue,
-    ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
+    AuditGaps, AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome,
+    ChannelRow, ConnectionRow, ConsumerRow, DamageSummary, DeadLetterRow, DeadLetterTotal,
+    Diagnosis, DiskReport, DiskStatus, ExchangeRow, Explanation, FreedTable, GroupRow, LogLine,
+    LogPosition, MemoryHolders, MemoryOfNodes, MessageRow, MetLimitRow, OpenedTap, PolicyPreview,
+    QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup,
+    ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::delayed_copy::{DelayedCopies, StoredCopies};
@@ -229,8 +229,12 @@ pub fn read_log(from: u64) -> Question<LogLine, LogPosition> {
     Question::new(ControlRequest::ReadLog { from })
 }
 
-pub fn read_audit() -> Question<AuditRow, IgnoredAny> {
+pub fn read_audit() -> Question<AuditRow, AuditGaps> {
     Question::new(ControlRequest::ReadAudit)
+}
+
+pub fn own_audit(vhost_ids: Option<Vec<u64>>) -> Question<AuditRow, AuditGaps> {
+    Question::new(ControlRequest::OwnAudit { vhost_ids })
 }
 
 pub fn rights(

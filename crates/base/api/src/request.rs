@@ -58,7 +58,13 @@ pub enum ControlRequest {
         from: u64,
     },
     /// Returns a row for each of the last changes: who made them, and when. The oldest is the first.
+    /// The result names the nodes whose changes are missing.
     ReadAudit,
+    /// Returns the changes that this node has recorded. Members ask each other.
+    OwnAudit {
+        /// Only those in these virtual hosts.
+        vhost_ids: Option<Vec<u64>>,
+    },
     /// Returns a row for each of ActiveMQ's MBeans that matches.
     ReadMbeans(crate::mbeans::MbeanQuery),
     /// Returns a row for each queue, exchange and topic, with what the user may do with it.

@@ -7,8 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
-use crate::control::{done, fails, fields, json as shown};
+use crate::control::{done, fails, fields, json as shown, warnings};
 use crate::http::{GUEST, call, start};
+use crate::receive::command;
 
 #[test]
 fn settings_name_their_source() {
@@ -82,6 +83,77 @@ fn the_last_changes_are_known_without_a_file() {
     );
     assert_eq!(report.json()["queues"][0]["longest"][0]["name"], "first");
     assert!(!report.body.contains("sesame"), "{}", report.body);
+}
+
+#[test]
+fn a_team_sees_the_changes_in_its_virtual_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    let login = |user: &str| BASE64.encode(format!("{user}:secret"));
+    let enter = |team: &str| {
+        done(dir, &format!("vhost add {team}"));
+        done(
+            dir,
+            &format!("permission set {team} .* .* .* --vhost {team}"),
+        );
+    };
+    assert_eq!(warnings(dir, "list queues"), "");
+    for team in ["shop", "bank"] {
+        done(
+            dir,
+            &format!("user add {team} --password=secret --tags=management"),
+        );
+        enter(team);
+        let path = format!("/queues/{team}/orders");
+        assert_eq!(call(api, &login(team), "PUT", &path, "{}").status, 201);
+    }
+    let policy = r#"{"pattern": "^orders$", "definition": {"max-length": 1}}"#;
+    assert_eq!(
+        call(api, GUEST, "PUT", "/policies/shop/short", policy).status,
+        201
+    );
+    assert_eq!(
+        call(api, &login("bank"), "PUT", "/queues/shop/foreign", "{}").status,
+        404
+    );
+
+    let seen = |path: &str| {
+        let rows = call(api, &login("shop"), "GET", path, "").json();
+        let outline = |row: &Value| json!([row["vhost"], row["name"], row["address"].is_string()]);
+        Value::from_iter(rows.as_array().unwrap().iter().map(outline))
+    };
+    let own = json!([
+        ["shop", "short", false],
+        ["shop", "orders", true],
+        ["shop", "shop", false]
+    ]);
+    assert_eq!(seen("/troika/changes"), own);
+    assert_eq!(seen("/troika/changes/shop"), own);
+    assert_eq!(
+        call(api, &login("shop"), "GET", "/troika/changes/bank", "").status,
+        404
+    );
+    let profile = format!("[shop]\nurl = \"http://{api}\"\nuser = \"shop\"\npassword = \"secret\"");
+    fs::write(dir.join("profiles.toml"), profile).unwrap();
+    let output = command(dir, "changes --profile shop").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.ends_with("3 of 3 changes\n") && !text.contains("bank"),
+        "{output:?}"
+    );
+    // An operator also sees the attempt of the other team.
+    assert!(done(dir, "changes --vhost shop").ends_with("4 of 4 changes\n"));
+
+    // A list of one virtual host says so, apart from its rows.
+    assert!(warnings(dir, "list queues --json").contains(r#"only "/", one of 3 virtual hosts"#));
+    assert_eq!(shown(dir, "list queues"), json!([]));
+    assert_eq!(warnings(dir, "list queues --vhost shop"), "");
+    assert_eq!(warnings(dir, "list connections"), "");
+
+    done(dir, "vhost delete shop --yes");
+    enter("shop");
+    assert_eq!(seen("/troika/changes"), json!([["shop", "shop", false]]));
 }
 
 /// The broker never sees these changes.

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 
 use crate::console::browse;
+use crate::control::warnings;
 use crate::http::{GUEST, call, send};
 use crate::server::OperatorProcess;
 use crate::timelines::outline;
@@ -65,8 +66,8 @@ fn a_follower_answers_like_the_leader() {
 }
 
 #[test]
-fn a_timeline_has_the_steps_of_the_former_leader() {
-    let members = ThreeMembers::start();
+fn a_timeline_and_the_changes_have_those_of_the_former_leader() {
+    let mut members = ThreeMembers::start();
     let mut attempts = 0..;
     members.step(|_, follower| {
         let name = format!("watched-{}", attempts.next().unwrap());
@@ -85,6 +86,24 @@ fn a_timeline_has_the_steps_of_the_former_leader() {
         let get = r#"{"ackmode": "ack_requeue_false", "count": 1, "encoding": "auto"}"#;
         soon(|| follower.api(&format!("POST /queues/%2F/{name}/get"), get, 200))?;
         tells("published, routed q, stored q, delivered q, acknowledged q, (election)")
+    });
+    let recorder = members.until_roles(|leader, follower| {
+        let at_leader = leader.get("/troika/changes")?;
+        let listed = follower.json("changes --limit 1000 --json")?;
+        require!(count(&at_leader) == count(&listed), listed);
+        let mut rows = listed.as_array().unwrap().iter();
+        let policy = rows.find(|row| row["action"] == "set policy");
+        Ok(policy.ok_or("no policy")?["node"].clone())
+    });
+    let number = members.names.iter().position(|name| recorder == *name);
+    members.signal(number.unwrap(), Signal::KILL);
+    members.until_roles(|leader, follower| {
+        let gap = format!("lacks the changes that node {}", recorder.as_str().unwrap());
+        let reply = call(leader.at("management"), GUEST, "GET", "/troika/changes", "");
+        require!(reply.head.contains(&gap), reply.head);
+        let warned = warnings(&follower.dir, "changes");
+        require!(warned.contains(&gap), warned);
+        Ok(())
     });
 }
 

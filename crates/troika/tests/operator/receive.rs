@@ -16,7 +16,7 @@ use crate::messages::{declare, publish, ready};
 use crate::tail::WaitingCommand;
 use crate::waiting::until;
 
-fn command(dir: &Path, words: &str) -> Command {
+pub fn command(dir: &Path, words: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
     command.current_dir(dir).args(words.split(' '));
     command.env("TROIKA_PROFILES", "profiles.toml");

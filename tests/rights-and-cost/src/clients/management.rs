@@ -41,6 +41,8 @@ const LISTS: &[&str] = &[
     "/troika/mqtt/retained",
     "/troika/diagnosis",
     "/troika/replays",
+    "/troika/changes",
+    "/troika/changes/{v}",
     "/troika/dead-letters",
     "/troika/dead-letters/{v}",
 ];
@@ -56,7 +58,6 @@ const FOR_ADMINISTRATORS: &[(&str, &str)] = &[
     ("GET", "/definitions"),
     ("GET", "/troika/messages"),
     ("GET", "/troika/scheduled"),
-    ("GET", "/troika/changes"),
     ("GET", "/troika/log"),
 ];
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::answer::ServerStatus;
 use api::cluster::{BLOCKED_ALARM, ClusterCommand, ClusterRole, ClusterStatus, MemberSilence};
-use api::question::{NoRow, Question};
+use api::question::Question;
 use api::request::ControlRequest;
 use serde::de::DeserializeOwned;
 use server::nodes::forwarding::{ExchangeFrame, encode_head};
@@ -31,10 +31,10 @@ impl ControlState {
     }
 
     /// The result of another member, for the same author.
-    pub(crate) fn ask_member<Done: DeserializeOwned>(
+    pub(crate) fn ask_member<Row, Done: DeserializeOwned>(
         &self,
         member: &str,
-        question: &Question<NoRow, Done>,
+        question: &Question<Row, Done>,
         patience: Duration,
         emit: EmitRow<'_>,
     ) -> Result<Done, MemberSilence> {

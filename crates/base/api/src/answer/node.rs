@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::DiskStatus;
-use crate::cluster::ClusterStatus;
+use crate::cluster::{ClusterStatus, SilentMember};
 use crate::rabbitmq::RabbitEnvironment;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -243,6 +243,27 @@ pub struct AuditRow {
     /// The term of that node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
+    /// The id of the virtual host whose users may see the line. Only nodes exchange it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub vhost_id: Option<u64>,
+}
+
+/// What a list of changes lacks.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuditGaps {
+    pub silent_nodes: Vec<SilentMember>,
+}
+
+impl AuditGaps {
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |node: &SilentMember| {
+            let (name, reason) = (&node.name, node.reason.text());
+            format!("the list lacks the changes that node {name} has recorded: it {reason}")
+        };
+        self.silent_nodes.iter().map(warning).collect()
+    }
 }
 
 /// A file to copy for a backup.

@@ -58,6 +58,7 @@ impl ControlRequest {
             Self::Cluster(ClusterCommand::ApplyConfig | ClusterCommand::TakeOver { .. })
             | Self::Affiliation(_)
             | Self::Backup(_)
+            | Self::OwnAudit { .. }
             | Self::OwnDisk
             | Self::OwnMemory
             | Self::OwnLimits
@@ -100,6 +101,38 @@ impl ControlRequest {
 }
 
 impl ListedObjects {
+    /// Whether the list has the objects of one virtual host, even if its request names none.
+    pub fn covers_one_vhost(self) -> bool {
+        match self {
+            Self::Queues
+            | Self::Exchanges
+            | Self::Bindings
+            | Self::Topics
+            | Self::Groups
+            | Self::Policies
+            | Self::OperatorPolicies
+            | Self::MqttSessions
+            | Self::MqttSubscriptions
+            | Self::RetainedMessages
+            | Self::StreamPublishers
+            | Self::StreamConsumers
+            | Self::StreamGroups => true,
+            Self::Connections
+            | Self::Channels
+            | Self::Consumers
+            | Self::Vhosts
+            | Self::Users
+            | Self::Permissions
+            | Self::TopicPermissions
+            | Self::Bridges
+            | Self::Transactions
+            | Self::Tables
+            | Self::Parameters
+            | Self::Settings
+            | Self::Certificates => false,
+        }
+    }
+
     fn place(self) -> RequestPlace {
         match self {
             Self::Settings | Self::Certificates => RequestPlace::NodeWithoutLeader,

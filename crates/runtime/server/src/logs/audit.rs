@@ -29,7 +29,7 @@ use std::time::{Duration, Instant, SystemTime};
 use api::answer::AuditRow;
 use api::json::to_json;
 use broker::event::{OrphanedMessages, ReportedAction, ReportedChange};
-use broker::id::SessionId;
+use broker::id::{NamespaceId, SessionId};
 use broker::topology::{Topology, TopologyChange};
 use engine::progress::LogProgress;
 use gateway::frontend::Protocol;
@@ -279,12 +279,12 @@ impl AuditLog {
         let Some(mut done) = describe(change) else {
             return;
         };
-        if !is_global(&change.action) {
-            let namespace = topology.namespace_by_id(change.namespace);
-            done.vhost = namespace.map(|namespace| namespace.spec.name.to_string());
-        }
+        let id = (!is_global(&change.action)).then_some(change.namespace);
+        let namespace = id.and_then(|id| topology.namespace_by_id(id));
+        done.vhost = namespace.map(|namespace| namespace.spec.name.to_string());
         let refusal = change.result.as_ref().err();
-        self.write(
+        self.write_in(
+            id,
             AuditedAction {
                 messages,
                 refused: refusal.map(|refusal| refusal.text(&WORDS)),
@@ -305,7 +305,7 @@ impl AuditLog {
             messages: orphaned.messages,
             ..named(DELETE_ADDRESS, &orphaned.address)
         };
-        self.write(deleted, ChangeOrigin::Broker);
+        self.write_in(Some(orphaned.namespace), deleted, ChangeOrigin::Broker);
     }
 
     /// Whether this change was refused since then. An HTTP connection has one request at a time, but
@@ -326,7 +326,18 @@ impl AuditLog {
         })
     }
 
-    pub fn write(&mut self, mut done: AuditedAction, by: ChangeOrigin<'_>) {
+    /// Writes a line that only administrators see.
+    pub fn write(&mut self, done: AuditedAction, by: ChangeOrigin<'_>) {
+        self.write_in(None, done, by);
+    }
+
+    /// Writes a line that the users of `namespace` see, too.
+    pub fn write_in(
+        &mut self,
+        namespace: Option<NamespaceId>,
+        mut done: AuditedAction,
+        by: ChangeOrigin<'_>,
+    ) {
         let (way, user, address) = by.fields();
         shorten(&mut done.name);
         if let Some(vhost) = &mut done.vhost {
@@ -363,6 +374,8 @@ impl AuditLog {
         if let Some(file) = &mut self.file {
             file.add(&line);
         }
+        // The file can outlast the data directory, in which the id is valid.
+        line.vhost_id = namespace.map(|id| id.0);
         if done.is_temporary || done.refused.is_some() {
             self.remember(&line, None);
             return;
@@ -420,6 +433,7 @@ fn line(done: &AuditedAction, (way, user, address): &AuditAuthor) -> AuditRow {
         lost: None,
         node: None,
         term: None,
+        vhost_id: None,
     }
 }
 

@@ -49,7 +49,7 @@ impl Reactor {
                     .map(|id| topology.namespace_name(id).to_owned());
                 let refused = AuditedAction { vhost, ..refused };
                 let origin = ChangeOrigin::Client(connection.peer.protocol, connection);
-                self.audit.write(refused, origin);
+                self.audit.write_in(connection.namespace, refused, origin);
             }
         }
     }

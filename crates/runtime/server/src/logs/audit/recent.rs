@@ -1,9 +1,10 @@
 //! The last changes, in memory, for operators.
 //!
-//! Each author has room of their own for each kind of line, so neither a busy user nor a flood of
-//! refusals displaces other lines. If many authors have filled theirs, the one with the most loses a
-//! line.
+//! In each virtual host, each author has room of their own for each kind of line. So neither a busy user nor a flood of
+//! refusals displaces other lines. If many authors have filled theirs, the virtual host with the most lines loses one,
+//! of its author with the most.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::answer::AuditRow;
@@ -25,11 +26,38 @@ pub struct RecentChanges(Mutex<RememberedChanges>);
 #[derive(Default)]
 struct RememberedChanges {
     /// In the order of [`AUTHOR_BYTES_MAX`].
-    kinds: [FairQueue<LineAuthor, Arc<str>>; 3],
+    kinds: [LinesByVhost; 3],
     /// The number of the next line.
     next: u64,
     /// Earlier lines have not changed since they were taken to be saved.
     first_unsaved: u64,
+}
+
+/// The id of a virtual host. `None` for the lines that only administrators see.
+type VhostKey = Option<u64>;
+
+#[derive(Default)]
+struct LinesByVhost {
+    lines: BTreeMap<VhostKey, FairQueue<LineAuthor, Arc<str>>>,
+    /// One entry for each virtual host, with the bytes of its lines as the weight.
+    sizes: FairQueue<VhostKey, VhostKey>,
+}
+
+impl LinesByVhost {
+    fn change(
+        &mut self,
+        vhost: VhostKey,
+        change: impl FnOnce(&mut FairQueue<LineAuthor, Arc<str>>),
+    ) {
+        let lines = self.lines.entry(vhost).or_default();
+        change(lines);
+        if lines.weight() > 0 {
+            self.sizes.insert(&vhost, 0, lines.weight(), vhost);
+        } else {
+            self.sizes.remove(&vhost, 0);
+            self.lines.remove(&vhost);
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +70,15 @@ enum LineAuthor {
 impl RecentChanges {
     /// The oldest is the first.
     pub fn rows(&self) -> Vec<AuditRow> {
-        let lines = self.lines_from(0);
+        self.rows_in(None)
+    }
+
+    /// The rows of the virtual hosts with these ids, or else all. The oldest is the first.
+    pub fn rows_in(&self, vhost_ids: Option<&[u64]>) -> Vec<AuditRow> {
+        let wanted = vhost_ids.map(|ids| BTreeSet::from_iter(ids.iter().copied().map(Some)));
+        let lines = self.lines(0, |vhost| {
+            wanted.as_ref().is_none_or(|it| it.contains(vhost))
+        });
         lines.iter().filter_map(|(_, line)| parse(line)).collect()
     }
 
@@ -63,13 +99,17 @@ impl RecentChanges {
         let number = number.unwrap_or(recent.next);
         recent.next = recent.next.max(number.saturating_add(1));
         recent.first_unsaved = recent.first_unsaved.min(number);
-        let (lines, bytes_max) = (&mut recent.kinds[kind], AUTHOR_BYTES_MAX[kind]);
-        lines.insert(&author, number, line.len(), line.into());
-        while lines.weight_of(&author) > bytes_max {
-            lines.pop_of(&author);
-        }
-        while lines.weight() > FULL_AUTHORS_MAX * bytes_max {
-            lines.pop();
+        let (vhosts, bytes_max) = (&mut recent.kinds[kind], AUTHOR_BYTES_MAX[kind]);
+        vhosts.change(row.vhost_id, |lines| {
+            lines.insert(&author, number, line.len(), line.into());
+            while lines.weight_of(&author) > bytes_max {
+                lines.pop_of(&author);
+            }
+        });
+        while vhosts.sizes.weight() > FULL_AUTHORS_MAX * bytes_max
+            && let Some(&largest) = vhosts.sizes.peek()
+        {
+            vhosts.change(largest, |lines| drop(lines.pop()));
         }
         Some(number)
     }
@@ -81,12 +121,15 @@ impl RecentChanges {
     }
 
     pub(super) fn lines_from(&self, first: u64) -> NumberedChanges {
+        self.lines(first, |_| true)
+    }
+
+    fn lines(&self, first: u64, is_wanted: impl Fn(&VhostKey) -> bool) -> NumberedChanges {
         let mut lines: NumberedChanges = {
             let recent = self.locked();
-            let lines = recent
-                .kinds
-                .iter()
-                .flat_map(|kind| kind.entries_from(first));
+            let vhosts = recent.kinds.iter().flat_map(|kind| &kind.lines);
+            let wanted = vhosts.filter(|(vhost, _)| is_wanted(vhost));
+            let lines = wanted.flat_map(|(_, lines)| lines.entries_from(first));
             lines
                 .map(|(number, line)| (number, Arc::clone(line)))
                 .collect()

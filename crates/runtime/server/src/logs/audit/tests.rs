@@ -1,6 +1,5 @@
 use std::fs;
 
-use broker::id::NamespaceId;
 use serde_json::json;
 
 use super::*;
@@ -152,6 +151,32 @@ fn users_displace_no_lines_of_others_not_even_across_a_restart() {
         let names = names(&recent);
         assert_eq!([&*names[0], names.last().unwrap()], ["orders", "last"]);
         assert!((1000..2000).contains(&names.len()), "{}", names.len());
+    }
+}
+
+#[test]
+fn a_virtual_host_displaces_no_lines_of_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, recent) = open(dir.path(), None);
+    let mut write = |vhost, user: &str, name: &str| {
+        let author = ControlAuthor {
+            user: gateway::access::User::with_id(user),
+            address: "10.0.0.7:50000".parse().unwrap(),
+        };
+        let (done, by) = (named("purge queue", name), ChangeOrigin::HttpApi(&author));
+        log.write_in(Some(NamespaceId(vhost)), done, by);
+    };
+    let long = "x".repeat(1000);
+    (0..50).for_each(|_| write(1, "deploy", &long));
+    // The same author floods the other one, and so do more users than memory has lines for.
+    for number in 0..2500 {
+        write(2, "deploy", &long);
+        write(2, &format!("device-{number}"), &long);
+    }
+    drop(log);
+    for recent in [recent, open(dir.path(), None).1] {
+        assert_eq!(recent.rows_in(Some(&[1])).len(), 50);
+        assert!((1000..2000).contains(&recent.rows().len()));
     }
 }
 
