@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use api::answer::{MessageRow, QueueEnd, TransferOutcome};
 use api::message_request::{MessageSelection, PeekRequest, SelectedMessages};
+use api::names::DEFAULT_VHOST;
 use api::question::{self, NoRow, Question};
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
@@ -138,6 +139,14 @@ fn list(vhost: Option<String>, server: &ServerOptions) -> Result<(), CommandFail
             at(row.newest_ms),
         ]
     }));
+    if found.rows.iter().any(|row| row.vhost != DEFAULT_VHOST) {
+        let vhosts = found.rows.iter().map(|row| shown_text(&row.vhost));
+        let cells = ["vhost".to_owned()].into_iter().chain(vhosts);
+        lines
+            .iter_mut()
+            .zip(cells)
+            .for_each(|(line, cell)| line.push(cell));
+    }
     table(&lines);
     if !found.rows.is_empty() {
         say!();

@@ -7,7 +7,8 @@ use api::answer::{
 use api::bridge::BridgeRow;
 use api::json::to_json;
 use api::mqtt::{MqttSessionRow, MqttSubscriptionRow, RetainedRow};
-use api::question::ListTotal;
+use api::names::DEFAULT_VHOST;
+use api::question::{self, ListTotal};
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
 use api::request::{ControlRequest, FieldNames, ListRequest, ListedObjects, ShownObject};
 use api::streams::{StreamClientFields, StreamConsumerRow, StreamGroupRow, StreamPublisherRow};
@@ -16,12 +17,12 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde::Serialize;
 use serde_json::Value;
-use terminal::say::say;
+use terminal::say::{complain, say};
 use terminal::table::{table, table_below};
 
 use super::ServerOptions;
 use super::mqtt::mqtt_vhost;
-use super::output::{OutputFormat, WatchOption, print_json, shown};
+use super::output::{OutputFormat, WatchOption, print_json, shown, shown_text};
 use super::rates::{measure, with_growth};
 use super::show::all_columns;
 use crate::failure::CommandFailure;
@@ -307,14 +308,34 @@ fn print_list(
         if options.rates {
             let (rows, total) = measure(&request, server)?;
             print_rows(kind, with_growth(kind.columns), rows, total, server);
-            return Ok(());
+        } else {
+            let (rows, result) = server.call(&ControlRequest::List(request.clone()))?;
+            let total = result[field!(ListTotal, total)].as_u64();
+            let total = total.unwrap_or(rows.len() as u64);
+            print_rows(kind, kind.columns.to_vec(), rows, total, server);
         }
-        let (rows, result) = server.call(&ControlRequest::List(request.clone()))?;
-        let total = result[field!(ListTotal, total)].as_u64();
-        let total = total.unwrap_or(rows.len() as u64);
-        print_rows(kind, kind.columns.to_vec(), rows, total, server);
+        if options.vhost.is_none() && kind.objects.covers_one_vhost() {
+            note_other_vhosts(request.vhost.as_deref().unwrap_or(DEFAULT_VHOST), server)?;
+        }
         Ok(())
     })
+}
+
+/// Writes to the standard error, because scripts read the list.
+fn note_other_vhosts(listed: &str, server: &ServerOptions) -> Result<(), CommandFailure> {
+    let vhosts = question::list::<VhostRow>(ListRequest {
+        limit: Some(0),
+        ..ListRequest::all(ListedObjects::Vhosts)
+    });
+    let total = server.ask(&vhosts)?.result.total;
+    if total > 1 {
+        complain(format_args!(
+            "note: this list covers only \"{}\", one of {total} virtual hosts; --vhost chooses another, and \
+             `troika list vhosts` names them",
+            shown_text(listed)
+        ));
+    }
+    Ok(())
 }
 
 /// Adds the node after the address, and the backend after the user, if any row has one.
