@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use broker::id::Durability;
 use broker::topology::{
-    AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, QueueSpec, TopologyChange,
+    AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, QueueSpec, QueueType, TopologyChange,
     TopologyScope,
 };
 use server::setup::stored_policy::StoredPolicy;
@@ -72,7 +72,34 @@ pub(super) fn overlap_warnings(
     if overlaps.found.is_empty() {
         overlaps.find_future_losses();
     }
-    overlaps.warnings()
+    let mut warnings = overlaps.warnings();
+    warnings.extend(ungrouped_warning(
+        topology.scope(before.namespace()),
+        layer,
+        name,
+    ));
+    warnings
+}
+
+/// Names the streams and RocketMQ topics that a policy with `message-group-by` matches in vain.
+fn ungrouped_warning(scope: TopologyScope<'_>, layer: PolicyLayer, name: &str) -> Option<String> {
+    let policy = scope.policy(layer, name)?;
+    policy.spec.options.group_by.as_ref()?;
+    let streams = scope.queues().map(|queue| &queue.spec);
+    let streams = streams.filter(|spec| spec.queue_type == QueueType::Stream);
+    let topics = scope.addresses().map(|address| &address.spec);
+    let topics = topics.filter(|spec| spec.partitions.is_some());
+    let streams = streams.map(|spec| ("stream", &spec.name));
+    let all = streams.chain(topics.map(|spec| ("RocketMQ topic", &spec.name)));
+    let mut matched = all.filter(|(_, name)| scope.policy_matches(policy, name));
+    let (kind, first) = matched.next()?;
+    let others = match matched.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(format!(
+        "no effect of message-group-by on {kind} {first:?}{others}: only classic and quorum queues have message groups"
+    ))
 }
 
 impl PolicyOverlaps<'_> {

@@ -47,6 +47,7 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
         priority_max: options.priority_max,
         expires_ms: options.idle_ms,
         single_active_consumer: options.single_active_consumer,
+        message_group_by: options.group_by.as_ref().map(|by| by.to_string()),
         messages_max: options.messages_max,
         body_bytes_max: options.body_bytes_max,
         pending_max: options.pending_max,

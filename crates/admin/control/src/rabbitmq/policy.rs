@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api::rabbitmq::PolicyRule;
 use api::request::PolicyChange;
 use bridge::federation;
+use broker::message_group::GroupBy;
 use broker::topology::{
     Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueType, RetryDelay,
     compile_pattern,
@@ -17,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::setup::stored_policy::StoredPolicy;
 
-use super::policy_keys::{DEDUPLICATION, KEYS, TIMELINE, UPSTREAM_PATTERN};
+use super::policy_keys::{DEDUPLICATION, GROUP_BY, KEYS, TIMELINE, UPSTREAM_PATTERN};
 use super::terms::{JsonTerm, Pairs};
 
 /// A policy as `rabbitmqctl`, the HTTP API and definitions have it.
@@ -90,6 +91,11 @@ impl PolicyDefinition {
         })?;
         let (targets, excluded) = self.targets()?;
         let options = self.options(layer)?;
+        if options.group_by.is_some() && !targets.queues {
+            return Err(format!(
+                "{GROUP_BY} applies only to classic and quorum queues"
+            ));
+        }
         let stored = StoredPolicy {
             apply_to: self.apply_to.clone(),
             definition: self.definition.clone(),
@@ -197,6 +203,7 @@ impl PolicyDefinition {
             }),
             deduplication: (self.definition.get(DEDUPLICATION) == Some(&Value::Bool(true)))
                 .then(declarations::rabbitmq::deduplication::queued_deduplication),
+            group_by: text(GROUP_BY).and_then(GroupBy::parse).map(Arc::new),
             dead_letter_address: text("dead-letter-exchange").map(Arc::from),
             dead_letter_key: text("dead-letter-routing-key").map(Arc::from),
             dead_letter_strategy: text("dead-letter-strategy").map(dead_letter_strategy),
@@ -335,7 +342,7 @@ mod tests {
         #[rustfmt::skip]
         let values = json!([
             true, "all", "7D", "lazy", "always", "manual", "balanced", "at-least-once", "reject-publish",
-            16, 2,
+            "routing-key", 16, 2,
         ]);
         for key in KEYS {
             let mut values = values.as_array().unwrap().iter();

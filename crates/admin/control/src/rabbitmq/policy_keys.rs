@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker::message_group::GroupBy;
 use broker::topology::QueueType;
 use declarations::rabbitmq::queue_history::history_ms;
 use declarations::rabbitmq::stream::age_ms;
@@ -63,6 +64,7 @@ impl Key {
 const SEGMENT_BYTES_MAX: u64 = 3_000_000_000;
 /// A key of the plugin for message de-duplication.
 pub(super) const DEDUPLICATION: &str = "x-message-deduplication";
+pub(super) const GROUP_BY: &str = "message-group-by";
 pub(super) const TIMELINE: &str = "timeline";
 pub(super) const UPSTREAM_PATTERN: &str = "federation-upstream-pattern";
 
@@ -183,6 +185,12 @@ pub(super) static KEYS: &[Key] = &[
         .for_operators()
         .not_for(&[STREAM]),
     key("max-length-bytes", is_count, "maximum length in bytes").for_operators(),
+    key(
+        GROUP_BY,
+        |value| value.as_str().and_then(GroupBy::parse).is_some(),
+        "key of message groups. Must be routing-key or header:NAME",
+    )
+    .not_for(&[STREAM]),
     key("message-ttl", is_count, "message TTL")
         .for_operators()
         .not_for(&[STREAM]),

@@ -30,6 +30,8 @@ pub struct QueueRow {
     /// The queue is deleted if it is not used for this time.
     pub expires_ms: Option<u64>,
     pub single_active_consumer: bool,
+    /// `routing-key` or `header:NAME`, if messages with the same key are delivered one at a time.
+    pub message_group_by: Option<String>,
     pub messages_max: Option<u64>,
     pub body_bytes_max: Option<u64>,
     pub pending_max: Option<u64>,

@@ -142,6 +142,7 @@ impl Dispatch {
         }
         queue.marks.catch_up(known, now);
         queue.free_delayed(known, now);
+        let rewinds_before = queue.rewinds.last();
         let leased = queue.leases.total();
         queue.consumers.hand_over(leased, &mut self.consumers);
         queue.report_active(&self.consumers, step.effects);
@@ -172,7 +173,9 @@ impl Dispatch {
         let expiry = expiry.filter(|at| !waits_for_removals || *at > now);
         let delayed = queue.delayed.first().map(|(at, _)| *at);
         let check = expiry.into_iter().chain(delayed.or(hand_off_expiry)).min();
-        let must_go_on = step.is_over() || !queue.consumers.parked.has_evaluated_all(known);
+        let must_go_on = step.is_over() || !queue.consumers.parked.has_evaluated_all(known)
+            // A group has become free, perhaps for a consumer that this step had passed.
+            || queue.group_turns.is_some() && queue.rewinds.last() != rewinds_before;
         self.spent += step.cost(events_before, bytes_before, receivers);
         if check != queue.check {
             if let Some(at) = queue.check {

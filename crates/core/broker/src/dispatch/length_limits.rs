@@ -152,6 +152,7 @@ impl Dispatch {
         self.configure_history(id, shard_state);
         if let Some(queue) = self.queues.get_mut(&id) {
             queue.count_bytes(known);
+            queue.configure_turns(known);
             self.mark_dirty(id, shard_state);
         }
     }

@@ -179,11 +179,12 @@ impl Dispatch {
             .message_groups
             .as_ref()
             .map_or(0, |it| it.memory_bytes());
+        let turns = queue.group_turns.as_ref().map_or(0, |it| it.memory_bytes());
         let bytes = size_of_val(&**queue)
             + unleased * size_of::<(Position, OutstandingState)>()
             + (queue.returned.len() + queue.delayed.len()) * RETURNED_BYTES;
         DispatchMemory {
-            bytes: bytes as u64 + groups,
+            bytes: bytes as u64 + groups + turns,
             sampled: used.min(SAMPLE_MAX),
             has_paused_sessions: queue.has_paused_sessions,
         }

@@ -30,6 +30,7 @@ mod drains;
 mod expiry_sweep;
 mod filters;
 mod group_leases;
+mod group_turns;
 mod hand_offs;
 mod history_entries;
 mod lag;
@@ -211,6 +212,7 @@ impl Dispatch {
         let state = queues.entry(id).or_insert_with(|| {
             let mut state = QueueDispatch {
                 marks: DeliveryMarks::of(known),
+                group_turns: group_turns::GroupTurns::of(known),
                 ..QueueDispatch::default()
             };
             state.count_bytes(known);

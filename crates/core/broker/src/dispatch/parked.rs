@@ -238,7 +238,7 @@ impl QueueDispatch {
     /// or single active consumers: there, a message can become available without any message
     /// arriving.
     pub fn park(&mut self, id: ConsumerId, consumer: &mut Consumer) {
-        if self.message_groups.is_none() && self.consumers.active().is_none() {
+        if !self.has_message_groups() && self.consumers.active().is_none() {
             self.consumers.park(id, consumer);
         }
     }
@@ -291,7 +291,7 @@ impl DeliveryStep<'_> {
     /// Opens parked consumers that match messages which arrived or were returned since the last
     /// step.
     pub fn unpark(&mut self, queue: &mut QueueDispatch, consumers: &mut ConsumerTable) {
-        if queue.message_groups.is_some() {
+        if queue.has_message_groups() {
             queue.unpark_all(consumers);
         }
         queue.transfer_closed_scans(self.known, consumers);

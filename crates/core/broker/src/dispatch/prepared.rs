@@ -94,7 +94,11 @@ impl Dispatch {
                 let range = *position..position.next();
                 self.pending_facts
                     .settle(queue, range, SettleReason::Accepted);
+                state.end_turn(*position, false);
             }
+        }
+        if state.group_turns.is_some() && !std::mem::replace(&mut state.is_dirty, true) {
+            self.dirty.push_back(queue);
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::ack_deadlines::AckDeadlines;
 use super::consumer_list::ConsumerList;
 use super::delivery_marks::DeliveryMarks;
+use super::group_turns::GroupTurns;
 use super::hand_offs::QueueHandOffs;
 use super::lease_ages::{LeaseAges, LeaseGeneration};
 use super::length_limits::MessageTotals;
@@ -91,6 +92,8 @@ pub(super) struct QueueDispatch {
     pub transient_scan: Option<Box<Frontier>>,
     /// Created when the first message in a group is found.
     pub message_groups: Option<Box<MessageGroups>>,
+    /// Only if a policy forms message groups.
+    pub group_turns: Option<Box<GroupTurns>>,
     /// Of the stored messages it has only the hand-offs. The shard state counts the others.
     pub counters: QueueCounters,
     /// Only for an exclusive queue at a worker.
@@ -328,6 +331,18 @@ impl QueueDispatch {
         }
         self.returned.remove(position);
         self.set_outstanding(position, Some(out));
+        if self.group_turns.is_some() {
+            self.take_turn(known, position, out);
+        }
+    }
+
+    /// Whether a settlement can let another message be delivered.
+    pub fn awaits_settlements(&self) -> bool {
+        self.consumers.has_successor() || self.group_turns.is_some()
+    }
+
+    pub fn has_message_groups(&self) -> bool {
+        self.message_groups.is_some() || self.group_turns.is_some()
     }
 
     /// Whether messages of the last active consumer wait for the log before they are free again.
@@ -343,6 +358,7 @@ impl QueueDispatch {
         {
             *out = OutstandingState::Settling;
             self.leases.remove(generation);
+            self.end_turn(position, false);
         }
     }
 
@@ -412,6 +428,7 @@ impl QueueDispatch {
         if let Some(groups) = &mut self.message_groups {
             groups.returned(position, was.is_some_and(OutstandingState::is_returning));
         }
+        self.end_turn(position, true);
         self.rewinds.push(position);
         self.consumers.parked.returned(position);
         self.rewind();

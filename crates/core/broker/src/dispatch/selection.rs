@@ -76,6 +76,9 @@ impl<'a> DeliveryStep<'a> {
         scan: &mut Frontier,
         credit: u64,
     ) -> NextMessage<'a> {
+        if queue.group_turns.is_some() {
+            return self.next_by_key(queue, requester, (scan, None), credit);
+        }
         while self.entries_left > 0 {
             // A scan cannot skip messages of other groups if they are not in the order of positions.
             let returned = match queue.message_groups {
@@ -133,6 +136,9 @@ impl<'a> DeliveryStep<'a> {
         let filter = consumer.options.filter.as_deref();
         let filter = filter.expect("only filtered consumers come here");
         let credit = consumer.can_take_now();
+        if queue.group_turns.is_some() {
+            return self.next_by_key(queue, requester, (&mut consumer.scan, Some(filter)), credit);
+        }
         while self.entries_left > 0 {
             let Some(position) = queue.next_in_turn(self.known, &consumer.scan) else {
                 return NextMessage::Nothing;
@@ -274,12 +280,12 @@ impl<'a> DeliveryStep<'a> {
         next
     }
 
-    fn is_lost(&self, entry: IndexEntry) -> bool {
+    pub fn is_lost(&self, entry: IndexEntry) -> bool {
         self.pending_loads.is_lost(self.shard_state.message(entry))
     }
 
     /// The record of a message. If it is not in memory, the queue stalls until it is loaded.
-    fn record(
+    pub fn record(
         &mut self,
         queue: &mut QueueDispatch,
         position: Position,
@@ -317,7 +323,7 @@ fn next_browsed(known: &QueueState, browser: &Consumer) -> Option<Position> {
 }
 
 /// The group of a message; `None` if the record is undecodable.
-fn message_group_of(entry: IndexEntry, bytes: &[u8]) -> Option<MessageGroup> {
+pub(super) fn message_group_of(entry: IndexEntry, bytes: &[u8]) -> Option<MessageGroup> {
     if !entry.flags().has(EntryFlags::MESSAGE_GROUP) {
         return None;
     }
@@ -325,7 +331,7 @@ fn message_group_of(entry: IndexEntry, bytes: &[u8]) -> Option<MessageGroup> {
 }
 
 /// Whether the group of a message allows its delivery to the requester.
-fn is_available_to(
+pub(super) fn is_available_to(
     queue: &mut QueueDispatch,
     requester: MessageRequester,
     group: Option<MessageGroup>,

@@ -253,6 +253,7 @@ impl DeliveryStep<'_> {
             ack_timeout_ms,
             can_own_groups,
         } = to;
+        let is_acknowledged = mode == AckMode::Manual;
         let mode = match mode {
             AckMode::Auto if session.worker().is_some() => AckMode::Manual,
             AckMode::OnSend => AckMode::Manual,
@@ -260,7 +261,15 @@ impl DeliveryStep<'_> {
         };
         self.count_bytes(self.delivery_bytes_min.max(bytes));
         let mut in_group = InMessageGroup::No;
-        if let Some(group) = group {
+        if let Some(group) = group
+            && (queue.group_turns.as_ref()).is_some_and(|it| it.has_key(position))
+        {
+            // Nothing tells when such a consumer has finished a message, so it keeps the group.
+            if can_own_groups && !is_acknowledged {
+                let groups = queue.message_groups.get_or_insert_default();
+                groups.assign(consumer, group);
+            }
+        } else if let Some(group) = group {
             let groups = queue.message_groups.get_or_insert_default();
             in_group = match can_own_groups {
                 true => groups.assign(consumer, group),

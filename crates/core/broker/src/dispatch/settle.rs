@@ -155,7 +155,7 @@ impl Dispatch {
             self.pending_facts.settle(queue, range, reason);
             count += 1;
         }
-        if state.consumers.has_successor() {
+        if state.awaits_settlements() {
             self.mark_dirty(queue, shard_state);
         }
         count
@@ -270,10 +270,10 @@ impl Dispatch {
             Self::queue(&mut self.queues, queue, shard_state).expect("a live position has a queue");
         if known.is_live(position) {
             state.mark_outstanding(known, position, OutstandingState::Settling);
-            let has_successor = state.consumers.has_successor();
+            let is_awaited = state.awaits_settlements();
             self.pending_facts
                 .remove(queue, position, reason, shard_state);
-            if has_successor {
+            if is_awaited {
                 self.mark_dirty(queue, shard_state);
             }
         }
@@ -326,6 +326,9 @@ impl Dispatch {
         }
         if let Some(bytes) = &mut state.ready_bytes {
             bytes.clear(known);
+        }
+        if state.group_turns.is_some() {
+            state.reset_turns(known);
         }
         state.purging += ready;
         let purged = ready + waiting.len() as u64;

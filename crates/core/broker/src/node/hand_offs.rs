@@ -65,6 +65,7 @@ fn is_plain(spec: &QueueSpec, head: &MessageHead) -> bool {
         dead_letter: None,
         dead_letter_strategy: _,
         single_active_consumer: _,
+        group_by: None,
         messages_max: None,
         body_bytes_max: None,
         age_ms_max: _,

@@ -1,10 +1,12 @@
 //! The options of a queue that the messages of its shard depend on.
 
 use std::ops::Bound;
+use std::sync::Arc;
 
 use super::{QueueState, ReleaseCounts, ShardState};
 use crate::band::Band;
 use crate::id::QueueId;
+use crate::message_group::GroupBy;
 use crate::topology::{
     DelayedReturns, Overflow, QueueOptions, QueueSpec, QueueType, RetryDelay, ReturnOptions,
     Topology,
@@ -134,6 +136,7 @@ pub(super) struct EnforcedOptions {
     priority_default: u8,
     priority_min: u8,
     is_single_active: bool,
+    group_by: Option<Arc<GroupBy>>,
     is_history: bool,
     has_dead_letter: bool,
     return_rules: Option<Box<ReturnRules>>,
@@ -171,6 +174,7 @@ impl EnforcedOptions {
             priority_default: options.priority_default,
             priority_min: options.priority_min,
             is_single_active: options.single_active_consumer,
+            group_by: options.group_by.clone(),
             is_history: spec.name.is_empty(),
             has_dead_letter: options.dead_letter.is_some(),
             return_rules: ReturnRules::of(&options.returns).map(Box::new),
@@ -217,6 +221,10 @@ impl QueueState {
     /// `None` if returned messages get their places back.
     pub fn return_rules(&self) -> Option<&ReturnRules> {
         self.options.return_rules.as_deref()
+    }
+
+    pub fn group_by(&self) -> Option<&GroupBy> {
+        self.options.group_by.as_deref()
     }
 
     pub fn length_limits(&self) -> Option<&LengthLimits> {

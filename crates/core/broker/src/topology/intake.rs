@@ -70,6 +70,7 @@ impl QueueSpec {
             priority_min: options.priority_min,
             ack_timeout_is_error: options.ack_timeout_is_error,
             single_active_consumer: options.single_active_consumer,
+            group_by: options.group_by.clone(),
             ack_timeout_ms: options.ack_timeout_ms,
             history_ms: options.history_ms,
             history_bytes_max: options.history_bytes_max,

@@ -24,6 +24,7 @@ use crate::bookmark::BookmarkOwner;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use crate::filter::{FilterLimits, Predicate};
 use crate::id::{Durability, NamespaceId, QueueId, SessionId};
+use crate::message_group::GroupBy;
 
 macro_rules! stored_options {
     ($($spec:ident { $($tag:literal => $($field:ident).+,)* })*) => {$(
@@ -88,6 +89,7 @@ stored_options! {
         12 => options.idle_ms,
         14 => options.dead_letter,
         16 => options.single_active_consumer,
+        180 => options.group_by,
         18 => options.messages_max,
         20 => options.body_bytes_max,
         22 => options.pending_max,
@@ -147,6 +149,7 @@ stored_options! {
         94 => options.subqueues,
         98 => options.history_ms,
         99 => options.timeline,
+        180 => options.group_by,
         100 => options.history_bytes_max,
     }
     BindingSpec {
@@ -442,6 +445,17 @@ impl OptionValue for Arc<BookmarkOwner> {
 
     fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
         BookmarkOwner::decode(reader).map(Arc::new)
+    }
+}
+
+impl OptionValue for Arc<GroupBy> {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_str(&self.to_string());
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        let by = GroupBy::parse(reader.str()?);
+        by.map(Arc::new).ok_or(Undecodable("key of message groups"))
     }
 }
 

@@ -54,6 +54,9 @@ impl TopologyScope<'_> {
             check_room("policies", topology.policy_count, topology.limits.policies)?;
         }
         topology.check_policy_texts(spec, known.map(|known| &known.spec))?;
+        if spec.options.group_by.is_some() {
+            topology.require_version(crate::node::MACHINE_VERSION_SEVENTH, "order by key")?;
+        }
         if let Some(subqueues) = &spec.options.subqueues {
             subqueues.check(topology)?;
         }

@@ -16,6 +16,7 @@ use super::queue_options::{
 use super::spec::QueueSpec;
 use super::subqueues::SubqueueSpec;
 use crate::id::NamespaceId;
+use crate::message_group::GroupBy;
 
 /// The declaration of a policy.
 #[derive(Clone, PartialEq, Debug)]
@@ -86,6 +87,7 @@ pub struct PolicyOptions {
     pub age_ms_max: Option<u64>,
     pub overflow: Option<Overflow>,
     pub deduplication: Option<Arc<DeduplicationSpec>>,
+    pub group_by: Option<Arc<GroupBy>>,
     pub dead_letter_address: Option<Arc<str>>,
     pub dead_letter_key: Option<Arc<str>>,
     pub dead_letter_strategy: Option<DeadLetterStrategy>,
@@ -235,6 +237,7 @@ fn add_policy(options: &mut QueueOptions, policy: &PolicyOptions, queue_type: Qu
         }
     }
     options.returns.delay.returns = policy.retry_delay.returns.or(options.returns.delay.returns);
+    options.group_by = policy.group_by.clone();
     let deduplication = options.deduplication.take();
     options.deduplication = deduplication.or_else(|| policy.deduplication.clone());
     let declared = options.dead_letter.take();
@@ -307,7 +310,8 @@ impl TopologyScope<'_> {
         policy.spec.targets.addresses && self.policy_matches(policy, name)
     }
 
-    fn policy_matches(&self, policy: &Policy, name: &str) -> bool {
+    /// Whether the pattern of a policy matches a name.
+    pub fn policy_matches(&self, policy: &Policy, name: &str) -> bool {
         name.starts_with(&*policy.prefix)
             && policy.matches(name, &mut 0, self.topology().exhaustions())
     }

@@ -3,6 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use super::deduplication::DeduplicationSpec;
+use crate::message_group::GroupBy;
 use crate::record::DeathReason;
 
 /// The type of a queue. Operators list it, and policies select queues by it. What it means for
@@ -51,6 +52,8 @@ pub struct QueueOptions {
     pub dead_letter_strategy: Option<DeadLetterStrategy>,
     /// Only one consumer is served; the others wait until it is detached.
     pub single_active_consumer: bool,
+    /// Messages with the same key are delivered one at a time, in order. Only a policy sets it.
+    pub group_by: Option<Arc<GroupBy>>,
     /// The maximum number of ready messages.
     pub messages_max: Option<u64>,
     /// The maximum total body size of the ready messages. In a stream, that of its records.

@@ -12,6 +12,7 @@ use broker::id::{
     ConsumerGroupId, ConsumerId, Durability, NamespaceId, PartitionId, Position, ReactorId,
     SessionId, Token,
 };
+use broker::message_group::GroupBy;
 use broker::node::Retention;
 use broker::offsets::{OffsetJump, OffsetOwner};
 use broker::timeline::TimelineSettings;
@@ -543,6 +544,7 @@ impl ScriptWorld {
             idle_ms: words.time("idle"),
             dead_letter,
             single_active_consumer: words.has("single-active"),
+            group_by: None,
             messages_max: words.number("max-length"),
             body_bytes_max: words.number("max-bytes"),
             pending_max: words.number("max-pending"),
@@ -606,6 +608,10 @@ impl ScriptWorld {
                 dead_letter_strategy: dead_letter_strategy(words),
                 alternate: name("alternate"),
                 timeline: words.has("timeline"),
+                group_by: words
+                    .value("group-by")
+                    .and_then(GroupBy::parse)
+                    .map(Arc::new),
                 attempts_max: words.number("max-attempts").map(|max| max as i64),
                 ..PolicyOptions::default()
             },

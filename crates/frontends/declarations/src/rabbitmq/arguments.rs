@@ -163,6 +163,7 @@ pub(super) fn queue_options(
             create_queue: false,
         }),
         single_active_consumer: has_single_active(table),
+        group_by: None,
         messages_max: number("x-max-length"),
         body_bytes_max: number("x-max-length-bytes"),
         pending_max: None,

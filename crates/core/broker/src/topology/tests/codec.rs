@@ -59,6 +59,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             body_bytes_max: Some(1),
             pending_max: Some(2),
             pending_keeps_persistent: false,
+            group_by: None,
             history_ms: None,
             history_bytes_max: None,
             overflow: Some(Overflow::RefuseAndDeadLetter),
@@ -112,6 +113,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
         options: PolicyOptions {
             history_ms: None,
             history_bytes_max: None,
+            group_by: None,
             message_ttl_ms: Some(1),
             idle_ms: Some(2),
             messages_max: Some(3),

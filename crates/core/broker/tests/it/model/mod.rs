@@ -3,6 +3,7 @@
 
 mod checks;
 mod history;
+mod keys;
 
 use std::collections::{BTreeMap, BTreeSet};
 
