@@ -390,6 +390,7 @@ impl SimScenario {
         let (session, token) = (self.random_session(), self.node.token());
         let wait = self.node.rng.below(3_000);
         let read = PartitionRead {
+            group: None,
             partition: self.partitions.id(partition),
             offset: Position(offset),
             messages_max: 1 + self.node.rng.below(40) as u32,

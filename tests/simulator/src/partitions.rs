@@ -220,6 +220,7 @@ fn read_all(
 ) -> SimResult<(ReadResult, Vec<Vec<u8>>)> {
     let token = node.token();
     let read = PartitionRead {
+        group: None,
         partition,
         offset,
         messages_max: 50,

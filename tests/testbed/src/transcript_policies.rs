@@ -112,6 +112,7 @@ fn policy(words: &mut TranscriptWords<'_>) -> DestinationPolicy {
             has_fixed_window: words.has("fixed-window"),
             ignores_priority: words.has("no-priority"),
             has_strict_order: words.has("strict-order"),
+            start: None,
             slow_ack: words.value("slow-ack").map(|time| SlowAckPolicy {
                 timeout_ms: duration(time),
                 closes_connection: words.has("closing"),

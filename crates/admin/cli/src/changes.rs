@@ -80,6 +80,10 @@ pub enum QueueVerb {
         #[command(flatten)]
         place: VhostOption,
     },
+    /// Hold back the deliveries of a queue, a stream or a subscription; producers go on
+    Pause(PausedObject),
+    /// Let the deliveries of a paused queue go on
+    Resume(PausedObject),
     /// Store copies of settled messages again. The queue needs the policy key `history`
     Replay(ReplayOptions),
     /// List the replays that run, and the last ones that have ended
@@ -93,6 +97,33 @@ pub enum QueueVerb {
         /// The number of the replay, as `troika queue replays` shows it
         number: u64,
     },
+}
+
+#[derive(Args)]
+pub struct PausedObject {
+    name: String,
+    #[command(flatten)]
+    place: VhostOption,
+}
+
+impl PausedObject {
+    fn queue(self, paused: bool) -> ChangeRequest {
+        let (vhost, name) = (self.place.vhost, self.name);
+        ChangeRequest::PauseQueue {
+            vhost,
+            name,
+            paused,
+        }
+    }
+
+    pub(super) fn group(self, paused: bool) -> ChangeRequest {
+        let (vhost, name) = (self.place.vhost, self.name);
+        ChangeRequest::PauseGroup {
+            vhost,
+            name,
+            paused,
+        }
+    }
 }
 
 /// Show or change an exchange of a running server
@@ -227,6 +258,8 @@ pub fn change_queue(verb: QueueVerb, server: &ServerOptions) -> Result<(), Comma
             server.change_messages("deleted", deletion)
         }
         QueueVerb::Peek(options) => peek(options, server),
+        QueueVerb::Pause(object) => server.change(object.queue(true)),
+        QueueVerb::Resume(object) => server.change(object.queue(false)),
         QueueVerb::Replay(options) => replay::replay(&options, server),
         QueueVerb::Replays { vhost } => replay::list(vhost, server),
         QueueVerb::CancelReplay { number } => replay::cancel(number, server),

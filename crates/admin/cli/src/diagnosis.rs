@@ -209,6 +209,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::NothingAcknowledged
         | FindingCode::NeverAcknowledged
         | FindingCode::SlowConsumers
+        | FindingCode::DeliveryRateReached
         | FindingCode::RedeliveryLoop
         | FindingCode::FullDrops
         | FindingCode::FullRefuses
@@ -231,6 +232,8 @@ fn advice(finding: &Finding) -> Option<String> {
         }
         FindingCode::DamageReported => "troika damage show".to_owned(),
         FindingCode::TableNearlyFull => "troika table list".to_owned(),
+        FindingCode::Paused if finding.group.is_some() => about("group resume", &[group]),
+        FindingCode::Paused => about("queue resume", &[queue]),
         FindingCode::JobsPaused => "troika scheduled list".to_owned(),
         FindingCode::DataOnNoVolume | FindingCode::DataUnused | FindingCode::LogDamaged => {
             return None;

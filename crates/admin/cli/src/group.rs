@@ -5,6 +5,7 @@ use api::request::{ChangeRequest, ShownObject};
 use clap::{Args, Subcommand};
 
 use super::ServerOptions;
+use super::changes::PausedObject;
 use super::list::{ListFilter, list_objects};
 use super::messages::time;
 use super::show::{ShowOptions, show};
@@ -43,6 +44,10 @@ pub enum GroupVerb {
     },
     /// Reset a group's offsets in a topic
     Reset(ResetOptions),
+    /// Hold back the deliveries to a group; producers and other groups go on
+    Pause(PausedObject),
+    /// Let the deliveries to a paused group go on
+    Resume(PausedObject),
 }
 
 #[derive(Args)]
@@ -91,6 +96,8 @@ pub fn change_group(verb: GroupVerb, server: &ServerOptions) -> Result<(), Comma
             name,
             if_unused,
         }),
+        GroupVerb::Pause(object) => server.change(object.group(true)),
+        GroupVerb::Resume(object) => server.change(object.group(false)),
         GroupVerb::Reset(options) => {
             let reset = GroupReset {
                 vhost: options.place.vhost,

@@ -5,7 +5,7 @@ use api::json::to_json;
 use api::request::{ChangeRequest, UserChange};
 use broker::command_batch::DeleteCondition;
 use broker::shard_state::TransactionDecision;
-use broker::topology::UnusedCondition;
+use broker::topology::{PauseTarget, UnusedCondition};
 use config::LEVELS;
 use serde_json::Value;
 use server::system::alarm::AlarmChange;
@@ -151,6 +151,22 @@ impl ControlState {
             }
             ChangeRequest::PurgeQueue { vhost, name } => {
                 changes::purge_queue(handle, vhost, name).map(messages)
+            }
+            ChangeRequest::PauseQueue {
+                vhost,
+                name,
+                paused,
+            } => {
+                let queue = PauseTarget::Queue(name.as_str().into());
+                crate::pauses::set(handle, vhost, queue, *paused).map(done)
+            }
+            ChangeRequest::PauseGroup {
+                vhost,
+                name,
+                paused,
+            } => {
+                let group = PauseTarget::Group(name.as_str().into());
+                crate::pauses::set(handle, vhost, group, *paused).map(done)
             }
             ChangeRequest::Send(message) => Ok(ChangeResult {
                 json: to_json(&send::send(handle, message)?),

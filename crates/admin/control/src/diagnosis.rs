@@ -12,6 +12,7 @@ pub(crate) mod limits;
 mod logins;
 mod name_servers;
 pub(crate) mod panics;
+mod paused;
 pub(crate) mod pauses;
 mod queues;
 mod restores;
@@ -186,8 +187,10 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     found.extend(bridges::failing(handle, &topology)?);
     found.extend(unroutable::dropping(handle, &topology)?);
     sort(&mut found);
-    let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
+    let (paused, more_paused) = paused::find(handle, &topology)?;
+    let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed + more_paused;
     found.truncate(FINDINGS_MAX);
+    found.extend(paused);
     let (listing, faults) = name_servers::faults(handle)?;
     found.extend(faults);
     found.extend(unread::removed(handle, &topology)?);
@@ -380,7 +383,9 @@ fn groups(state: &ControlState, topology: &Topology) -> Result<Vec<RankedFinding
     let connected = lists::connected_groups(handle, scope.namespace())?;
     let vhost = topology.namespace_by_id(scope.namespace());
     let found = scope.groups().filter_map(|group| {
-        let lag = *lags.get(&group.id).filter(|lag| **lag > 0)?;
+        let lag = *lags
+            .get(&group.id)
+            .filter(|lag| **lag > 0 && !group.spec.is_paused)?;
         let name = &*group.spec.name;
         let row = if connected.iter().any(|one| *one.name == *name) {
             let delay = delays.get(&group.id)?;

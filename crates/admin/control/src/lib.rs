@@ -74,6 +74,7 @@ pub mod object_change;
 pub mod operations;
 pub mod page;
 pub(crate) mod parameters;
+pub mod pauses;
 pub mod plugins;
 mod policies;
 mod policy_overlaps;

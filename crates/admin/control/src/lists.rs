@@ -11,7 +11,7 @@ use api::request::{ListRequest, ListedObjects};
 use broker::counters::{CursorReport, PartitionReport};
 use broker::id::{ConsumerGroupId, NamespaceId, PartitionId, QueueId, SessionId};
 use broker::topology::{Address, ConsumerGroup, Topology, TopologyScope};
-use declarations::rocketmq::group::{group_retries, is_internal_group};
+use declarations::rocketmq::group::is_internal_group;
 use gateway::frontend::Protocol;
 use gateway::report::{ConsumerReport, GroupMemberReport, GroupReport, TopicReport};
 use server::mailbox::{ControlHandle, LoopEnded};
@@ -247,8 +247,8 @@ fn groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError>
     groups.retain(|name, _| page.matches(&[name]));
     let groups: Vec<_> = groups.into_iter().collect();
     page.emit(&groups, |(name, (lag, group))| {
-        let retries = scope.group(name).map(|stored| group_retries(&stored.spec));
-        rows::group(name, *lag, retries, *group)
+        let stored = scope.group(name).map(|stored| &stored.spec);
+        rows::group(name, *lag, stored, *group)
     })
 }
 

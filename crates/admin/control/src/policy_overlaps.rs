@@ -303,7 +303,7 @@ fn prevailing_keys(policy: &PolicySpec, other: &PolicySpec, objects: &str) -> Op
 }
 
 /// The limits that policies of both layers can set.
-fn limits(options: &PolicyOptions) -> [(&'static str, Option<u64>); 7] {
+fn limits(options: &PolicyOptions) -> [(&'static str, Option<u64>); 8] {
     // A negative number is no limit.
     let attempts_max = (options.attempts_max).map(|max| u64::try_from(max).unwrap_or(u64::MAX));
     [
@@ -311,6 +311,7 @@ fn limits(options: &PolicyOptions) -> [(&'static str, Option<u64>); 7] {
         ("expires", options.idle_ms),
         ("history", options.history_ms),
         ("history-bytes", options.history_bytes_max),
+        ("max-delivery-rate", options.delivery_rate),
         ("max-length", options.messages_max),
         ("max-length-bytes", options.body_bytes_max),
         ("message-ttl", options.message_ttl_ms),

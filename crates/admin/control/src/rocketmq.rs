@@ -107,6 +107,7 @@ pub fn store_times(
             .map(|(number, (partition, offset))| Command::Read {
                 token: Token(number),
                 read: PartitionRead {
+                    group: None,
                     partition: *partition,
                     offset: *offset,
                     messages_max: 1,

@@ -11,9 +11,10 @@ use api::answer::{
 use broker::counters::{AddressCounters, PartitionReport, QueueReport};
 use broker::id::PartitionId;
 use broker::topology::{
-    Address, Binding, BindingTarget, DelayedReturns, Namespace, Overflow, Queue, QueueType, Router,
-    Topology, UserOrigin, UserSpec,
+    Address, Binding, BindingTarget, ConsumerGroupSpec, DelayedReturns, Namespace, Overflow, Queue,
+    QueueType, Router, Topology, UserOrigin, UserSpec,
 };
+use declarations::rocketmq::group::group_retries;
 use gateway::frontend::Protocol;
 use gateway::report::{
     ChannelReport, ConnectionState, ConsumerReport, GroupMemberReport, GroupReport, TopicReport,
@@ -68,6 +69,8 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
         nack_counts: options.returns.all_fail,
         retry_delay_ms: delay.min_ms.filter(|_| is_delaying),
         consumer_timeout_ms: options.ack_timeout_ms.filter(|_| times_out),
+        paused: spec.is_paused,
+        max_delivery_rate: options.delivery_rate,
         history_ms: options.history_ms,
         history_bytes_max: options.history_bytes_max,
         history_messages: report.history.map(|size| size.messages),
@@ -203,7 +206,7 @@ pub(super) fn jms_topic(topic: &TopicReport) -> TopicRow {
 pub(super) fn group(
     name: &str,
     lag: Option<u64>,
-    retries: Option<i32>,
+    stored: Option<&ConsumerGroupSpec>,
     connected: Option<&GroupReport>,
 ) -> GroupRow {
     GroupRow {
@@ -212,7 +215,8 @@ pub(super) fn group(
         members: connected.map_or(0, |group| group.members.len()),
         topics: connected.map_or_else(Vec::new, |group| owned(group.topics())),
         lag,
-        retries,
+        retries: stored.map(group_retries),
+        paused: stored.is_some_and(|spec| spec.is_paused),
     }
 }
 

@@ -49,7 +49,8 @@ fn bound_queues(scope: TopologyScope<'_>, topic: &str) -> BTreeMap<QueueId, Subs
         let BindingTarget::Queue(id) = spec.target else {
             return None;
         };
-        let queue = &scope.topology().queue_by_id(id)?.spec.name;
+        let stored = &scope.topology().queue_by_id(id)?.spec;
+        let queue = &stored.name;
         let (client, subscription) = match SubscriptionQueue::of(queue) {
             Some(SubscriptionQueue::Durable { client, name }) => (Some(client), Some(name)),
             Some(SubscriptionQueue::Volatile) | None => (None, None),
@@ -60,6 +61,7 @@ fn bound_queues(scope: TopologyScope<'_>, topic: &str) -> BTreeMap<QueueId, Subs
             client,
             pattern: spec.key.replace('#', ">"),
             filtered: spec.filter.is_some(),
+            paused: stored.is_paused,
             ..SubscriberRow::default()
         };
         Some((id, row))

@@ -181,6 +181,7 @@ fn queue_row(
         messages_ready: Some(status.ready),
         messages_unacknowledged: Some(status.unsettled),
         consumers: Some(status.consumers as usize),
+        paused: Some(spec.is_paused),
         in_rate: Some(rates.published),
         out_rate: Some(rates.delivered),
         ..named(queue_kind(queue), vhost, &spec.name)
@@ -218,6 +219,7 @@ fn group_row(request: &ApiRequest, flows: &FlowSummary, group: GroupRow) -> Dest
         out_rate: Some(delivered),
         consumers: Some(group.members),
         lag: group.lag,
+        paused: Some(group.paused),
         topics: Some(group.topics),
         ..named("group", &group.vhost.unwrap_or_default(), &group.name)
     }

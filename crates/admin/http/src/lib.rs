@@ -71,6 +71,7 @@ mod openapi;
 mod operation;
 mod overview;
 mod parameters;
+mod pauses;
 mod policies;
 mod port_site;
 mod probes;

@@ -7,8 +7,8 @@ use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, brokers, connections, definitions, destinations, events,
     exchanges, features, federation, flow_graph, health, limits, members, messages, mqtt, openapi,
-    overview, parameters, policies, queues, quorum, replays, rights, sessions, shovels, streams,
-    timelines, topics, troika, users, vhosts,
+    overview, parameters, pauses, policies, queues, quorum, replays, rights, sessions, shovels,
+    streams, timelines, topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -408,6 +408,14 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(Vhost, topics::delete_group, "Deletes a consumer group with its offsets");
     "/troika/groups/{vhost}/{name}/reset":
         post(Vhost, topics::reset_group, "Resets a group's offsets in a topic");
+    "/troika/groups/{vhost}/{name}/pause":
+        post(Vhost, pauses::group::<true>, "Holds back the deliveries to a consumer group");
+    "/troika/groups/{vhost}/{name}/resume":
+        post(Vhost, pauses::group::<false>, "Lets the deliveries to a paused group go on");
+    "/troika/queues/{vhost}/{queue}/pause":
+        post(Vhost, pauses::queue::<true>, "Holds back the deliveries of a queue, a stream or a subscription");
+    "/troika/queues/{vhost}/{queue}/resume":
+        post(Vhost, pauses::queue::<false>, "Lets the deliveries of a paused queue go on");
     "/troika/brokers": get(Monitoring, brokers::list, "The brokers that RocketMQ's name servers list, with backlogs");
     "/troika/bridges": get(VhostPolicymaker, bridges::list, "Bridges to other brokers, with their links");
     "/troika/bridges/{vhost}": get(VhostPolicymaker, bridges::list, "The bridges of a virtual host");

@@ -70,6 +70,9 @@ pub struct MqttSessionRow {
     pub unacknowledged: u64,
     /// Messages that its length limit has removed.
     pub dropped: u64,
+    /// An operator holds its deliveries back.
+    #[serde(default)]
+    pub paused: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

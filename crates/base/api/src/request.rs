@@ -270,6 +270,20 @@ pub enum ChangeRequest {
         vhost: String,
         name: String,
     },
+    /// Holds back the deliveries of a queue, or lets them go on.
+    PauseQueue {
+        #[serde(default = "default_vhost")]
+        vhost: String,
+        name: String,
+        paused: bool,
+    },
+    /// Holds back the deliveries to a consumer group, or lets them go on.
+    PauseGroup {
+        #[serde(default = "default_vhost")]
+        vhost: String,
+        name: String,
+        paused: bool,
+    },
     /// Sends a message to an exchange or topic.
     Send(SendRequest),
     /// Moves messages to the end of another queue.

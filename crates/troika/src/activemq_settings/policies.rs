@@ -1,5 +1,6 @@
 //! Converts `[[activemq.policies]]`, and fills in ActiveMQ's defaults.
 
+use broker::topology::DispatchStart;
 use config::activemq::{
     ActivemqConfig, DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig,
 };
@@ -86,12 +87,21 @@ fn policy(entry: &PolicyEntryConfig, config: &ActivemqConfig) -> DestinationPoli
             has_fixed_window: entry.use_prefetch_extension == Some(false),
             ignores_priority: entry.use_consumer_priority == Some(false),
             has_strict_order: is_on(entry.strict_order_dispatch),
+            start: dispatch_start(entry),
             slow_ack: positive(entry.slow_ack_timeout).map(|timeout_ms| SlowAckPolicy {
                 timeout_ms,
                 closes_connection: is_on(entry.slow_ack_closes_connection),
             }),
         },
     }
+}
+
+/// As in ActiveMQ, a number of consumers without a time is awaited for one second.
+fn dispatch_start(entry: &PolicyEntryConfig) -> Option<DispatchStart> {
+    let consumers = entry.consumers_before_dispatch_starts.unwrap_or(0);
+    let wait_ms = entry.time_before_dispatch_starts.filter(|ms| *ms > 0);
+    let wait_ms = wait_ms.or((consumers > 0).then_some(1000))?;
+    Some(DispatchStart { consumers, wait_ms })
 }
 
 fn space_timeout_ms(entry: &PolicyEntryConfig, config: &ActivemqConfig) -> Option<u64> {

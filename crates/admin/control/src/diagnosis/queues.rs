@@ -51,6 +51,8 @@ enum Trouble {
     },
     /// Many messages wait although there are so many consumers.
     Slow(u32),
+    /// Many messages wait, because a policy allows only this many deliveries per second.
+    RateReached(u64),
     /// Messages wait, and there is no consumer.
     NoConsumer,
     /// Messages wait, because none of these selectors of the consumers matches them.
@@ -75,12 +77,20 @@ pub(super) fn find(
         let reports = queries::queue_reports(handle, ids)?;
         for (queue, report) in slice.iter().copied().zip(reports) {
             let waiting = report.filter(|it| it.has_waiting_consumer && it.status.ready > 0);
+            let waiting = waiting.filter(|_| !queue.spec.is_paused);
             passed_over.extend(waiting.map(|it| (queue, it.status)));
             let troubles = report.map(|report| {
                 let hang_since = pauses.hang_since(queue.id, &report, now);
                 judge(&report, now, hang_since)
             });
             let mut troubles = troubles.unwrap_or_default();
+            let rate = queue.spec.effective_options().delivery_rate;
+            troubles.retain_mut(|(_, trouble)| {
+                if let (Trouble::Slow(_), Some(rate)) = (&*trouble, waiting.and(rate)) {
+                    *trouble = Trouble::RateReached(rate);
+                }
+                !(queue.spec.is_paused && matches!(trouble, Trouble::Slow(_) | Trouble::NoConsumer))
+            });
             if session_client_id(&queue.spec).is_some() {
                 // A persistent session exists to keep messages while its device sleeps.
                 troubles.retain(|(_, trouble)| !matches!(trouble, Trouble::NoConsumer));
@@ -176,6 +186,7 @@ impl Trouble {
             | Trouble::Held(_)
             | Trouble::Hang { .. }
             | Trouble::Slow(_)
+            | Trouble::RateReached(_)
             | Trouble::Unselected(_)
             | Trouble::Loop(_)
             | Trouble::NoConsumer => Harm::MessagesWait,
@@ -304,6 +315,10 @@ fn finding(
                 format!("has {waiting}: {text}"),
                 None,
             )
+        }
+        Trouble::RateReached(rate) => {
+            let text = format!("has {waiting}: its max-delivery-rate is {rate} a second");
+            (FindingCode::DeliveryRateReached, text, None)
         }
         Trouble::Unselected(all) => {
             let shown = selectors.insert(shown_selectors(&all)).join("; ");

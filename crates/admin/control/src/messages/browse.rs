@@ -224,6 +224,7 @@ impl PartitionBrowser {
 
     fn read(&mut self, offset: Position) -> Result<(), ControlError> {
         let read = PartitionRead {
+            group: None,
             partition: self.partition,
             offset,
             messages_max: MESSAGES_MAX,

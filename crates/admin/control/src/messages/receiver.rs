@@ -104,7 +104,7 @@ impl MessageReceiver {
         self.acknowledge(0)?;
         // Taken before the report, so that the last messages of a deleted source are still received.
         let topology = self.handle.topology()?;
-        let asked = count.min(self.report()?.status.ready).min(self.batch);
+        let mut asked = count.min(self.report()?.status.ready).min(self.batch);
         if asked == 0 {
             let target = BindingTarget::Queue(self.queue);
             if self.is_subscription() && topology.bindings_to(target).is_empty() {
@@ -115,6 +115,9 @@ impl MessageReceiver {
         }
         if let Some(queue) = topology.queue_by_id(self.queue) {
             check_consumers(&self.handle, queue)?;
+            // Each get waits for the rate, so a request takes about a second at most.
+            let rate = queue.spec.effective_options().delivery_rate;
+            asked = asked.min(rate.unwrap_or(u64::MAX));
         }
         let get = Command::Get {
             token: Token(0),

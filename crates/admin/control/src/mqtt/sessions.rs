@@ -129,6 +129,7 @@ pub fn rows(
             ready: report.status.ready,
             unacknowledged: report.status.unsettled,
             dropped: report.counters.dropped,
+            paused: spec.is_paused,
         })
     });
     Ok(rows.collect())

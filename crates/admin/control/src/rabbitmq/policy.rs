@@ -219,6 +219,7 @@ impl PolicyDefinition {
             ack_timeout_ms: number("consumer-timeout"),
             history_ms: text("history").and_then(|age| history_ms(age.as_bytes())),
             history_bytes_max: number("history-bytes"),
+            delivery_rate: number("max-delivery-rate"),
             alternate: text("alternate-exchange").map(Arc::from),
             subqueues: number("shards-per-node")
                 .map(|count| sharded_queues(count, text("routing-key").unwrap_or_default())),

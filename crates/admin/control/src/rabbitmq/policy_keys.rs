@@ -173,6 +173,12 @@ pub(super) static KEYS: &[Key] = &[
         .not_for(&[CLASSIC, QUORUM])
         .without_effect(ONE_COPY_PER_NODE),
     key("max-age", is_age, "max age").not_for(&[CLASSIC, QUORUM]),
+    key(
+        "max-delivery-rate",
+        is_positive,
+        "number of deliveries per second",
+    )
+    .for_operators(),
     key("max-in-memory-bytes", is_count, "maximum memory in bytes")
         .for_operators()
         .not_for(&[CLASSIC, STREAM])

@@ -30,6 +30,7 @@ mod limits;
 mod logins;
 mod memory;
 mod mqtt;
+mod pauses;
 mod rabbitmq;
 mod reading;
 mod rocketmq;
@@ -326,8 +327,11 @@ impl Metrics {
             {
                 Ok(())
             }
-            MetricsPage::Aggregated => rabbitmq::aggregated(scrape, out),
+            MetricsPage::Aggregated => {
+                rabbitmq::aggregated(scrape, out).and_then(|()| pauses::write_totals(scrape, out))
+            }
             MetricsPage::PerObject => rabbitmq::per_object(scrape, out)
+                .and_then(|()| pauses::write_objects(scrape, out))
                 .and_then(|()| disk::write_owners(scrape, out))
                 .and_then(|()| limits::write_vhosts(scrape, out)),
             MetricsPage::Detailed(selection) => rabbitmq::detailed(selection, scrape, out),

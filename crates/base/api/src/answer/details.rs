@@ -51,6 +51,9 @@ pub struct SubscriberRow {
     pub pattern: String,
     /// It has a selector.
     pub filtered: bool,
+    /// An operator holds its deliveries back.
+    #[serde(default)]
+    pub paused: bool,
     /// Of the only consumer.
     pub selector: Option<String>,
     /// Of the only consumer.

@@ -223,6 +223,10 @@ pub enum FindingCode {
     LoginBackendSlow,
     TableNearlyFull,
     JobsPaused,
+    /// An operator has paused `queue` or `group`.
+    Paused,
+    /// Many messages wait in `queue`, because a policy limits its deliveries per second.
+    DeliveryRateReached,
     RestoreUnfinished,
     ShortCookie,
     Held,

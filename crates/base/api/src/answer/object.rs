@@ -48,6 +48,11 @@ pub struct QueueRow {
     pub nack_counts: bool,
     pub retry_delay_ms: Option<u64>,
     pub consumer_timeout_ms: Option<u64>,
+    /// An operator holds its deliveries back.
+    #[serde(default)]
+    pub paused: bool,
+    /// The deliveries per second that its policies allow.
+    pub max_delivery_rate: Option<u64>,
     /// How long settled messages are kept, and how many bytes of them.
     pub history_ms: Option<u64>,
     pub history_bytes_max: Option<u64>,
@@ -155,6 +160,9 @@ pub struct GroupRow {
     /// Messages that it has not consumed. Unknown if it has never consumed.
     pub lag: Option<u64>,
     pub retries: Option<i32>,
+    /// An operator holds its deliveries back.
+    #[serde(default)]
+    pub paused: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -249,6 +257,9 @@ pub struct DestinationRow {
     pub lag: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<String>>,
+    /// Only for queues, streams, subscriptions and groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<bool>,
     /// Messages per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_rate: Option<f64>,

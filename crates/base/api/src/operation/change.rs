@@ -104,6 +104,22 @@ impl ChangeRequest {
             Self::PurgeQueue { vhost, name } => {
                 by_broker("purge queue", queue(vhost, name)).keeps("purged")
             }
+            Self::PauseQueue {
+                vhost,
+                name,
+                paused: true,
+            } => by_broker("pause queue", queue(vhost, name)).keeps("paused"),
+            Self::PauseQueue { vhost, name, .. } => {
+                by_broker("resume queue", queue(vhost, name)).keeps("resumed")
+            }
+            Self::PauseGroup {
+                vhost,
+                name,
+                paused: true,
+            } => by_broker("pause group", group(vhost, name)).keeps("paused"),
+            Self::PauseGroup { vhost, name, .. } => {
+                by_broker("resume group", group(vhost, name)).keeps("resumed")
+            }
             Self::Send(send) => Operation {
                 reporter: ChangeReporter::Nobody,
                 ..by_server("send to", unlisted(Some(&send.vhost), &send.destination))

@@ -54,6 +54,10 @@ pub struct PolicyEntryConfig {
     pub use_consumer_priority: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strict_order_dispatch: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumers_before_dispatch_starts: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_before_dispatch_starts: Option<u32>,
     /// A consumer that holds messages and acknowledges none for this time is closed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_ack_timeout: Option<u64>,

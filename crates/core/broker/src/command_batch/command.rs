@@ -422,6 +422,8 @@ pub struct DeleteCondition {
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct PartitionRead {
+    /// The group whose pause and delivery rate apply. While they allow nothing, the read is at the end.
+    pub group: Option<ConsumerGroupId>,
     pub partition: PartitionId,
     pub offset: Position,
     pub messages_max: u32,

@@ -317,6 +317,9 @@ impl Dispatch {
             .consumers
             .remove(consumer, &mut gone, &mut self.consumers);
         state.awaits_returns |= was_active;
+        if let Some(brake) = state.brake.as_mut().filter(|_| last) {
+            brake.last_consumer_left();
+        }
         if was_active && shard_state.is_stream(gone.queue) {
             let readers = state.readers.get_or_insert_default();
             let unfinished = std::mem::take(&mut readers.unfinished);

@@ -2,6 +2,7 @@
 //! requests missing pages and records.
 
 use super::awaited_records::AwaitedRecords;
+use super::brakes::UNLIMITED;
 use super::filters::FilterEvaluator;
 use super::lag::DeliveryLag;
 use super::leads::FloodLeads;
@@ -96,6 +97,7 @@ impl Dispatch {
             // Readers of a stream may still wait for a load.
             return self.keep(id, queue, false);
         }
+        queue.update_brake(known, now);
         let mut hand_off_expiry = None;
         if queue.hand_offs.is_some() {
             self.serve_hand_offs(id, &mut queue, known, now, effects);
@@ -138,6 +140,7 @@ impl Dispatch {
             queue.report_active(&self.consumers, step.effects);
             let must_go_on = step.serve_readers(&mut queue, &mut self.consumers, &self.sessions);
             self.spent += step.cost(events_before, bytes_before, receivers);
+            self.set_check(id, &mut queue, None);
             return self.keep(id, queue, must_go_on);
         }
         queue.marks.catch_up(known, now);
@@ -177,15 +180,7 @@ impl Dispatch {
             // A group has become free, perhaps for a consumer that this step had passed.
             || queue.group_turns.is_some() && queue.rewinds.last() != rewinds_before;
         self.spent += step.cost(events_before, bytes_before, receivers);
-        if check != queue.check {
-            if let Some(at) = queue.check {
-                self.checks.remove(&(at, id));
-            }
-            if let Some(at) = check {
-                self.checks.insert((at, id));
-            }
-            queue.check = check;
-        }
+        self.set_check(id, &mut queue, check);
         if waits_for_removals && !std::mem::replace(&mut queue.waits_for_removals, true) {
             self.backlogged.push_back(id);
         }
@@ -200,6 +195,23 @@ impl Dispatch {
             self.report_demand(id, &queue, known, effects);
         }
         self.keep(id, queue, must_go_on);
+    }
+
+    /// Schedules the next step of a queue for `check`, or earlier if its allowance returns.
+    #[inline]
+    fn set_check(&mut self, id: QueueId, queue: &mut QueueDispatch, mut check: Option<Millis>) {
+        if let Some(brake) = &queue.brake {
+            check = check.into_iter().chain(brake.deadline()).min();
+        }
+        if check != queue.check {
+            if let Some(at) = queue.check {
+                self.checks.remove(&(at, id));
+            }
+            if let Some(at) = check {
+                self.checks.insert((at, id));
+            }
+            queue.check = check;
+        }
     }
 
     /// Puts a queue back after its step.
@@ -331,7 +343,10 @@ impl DeliveryStep<'_> {
         let delivered = queue.counters.deliveries.delivered - delivered_before;
         // A consumer that has room and does not wait for the broker wants none of the ready messages.
         let consumers = &queue.consumers;
+        // Publishers do not wait for consumers that are held back.
+        let is_braked = queue.allowance() != UNLIMITED;
         if ready == 0
+            || is_braked
             || consumers.receivers() == 0
             || !self.lags && consumers.has_waiting_receivers()
         {
@@ -339,7 +354,7 @@ impl DeliveryStep<'_> {
         } else if delivered > 0 {
             self.leads.delivered(self.id, delivered);
         }
-        match self.lags {
+        match self.lags && !is_braked {
             true => self.lag.lags(self.id, ready, self.known),
             false => self.lag.keeps_up(self.id),
         }

@@ -36,7 +36,9 @@ impl Dispatch {
         let Some(&watch) = self.demand_watches.get(&id) else {
             return;
         };
-        let has_demand = queue.ready(known) == 0 && queue.consumers.has_demand(&self.consumers);
+        let is_paused = known.delivery_limits().is_some_and(|it| it.is_paused);
+        let has_demand =
+            queue.ready(known) == 0 && !is_paused && queue.consumers.has_demand(&self.consumers);
         if has_demand == watch.has_demand {
             self.demand_watches.remove(&id);
             effects.events.push(Event::Done {

@@ -258,7 +258,7 @@ impl Dispatch {
         while self.expire_hand_offs(queue, known, now) {
             let Some(event) = self.deliver_hand_off(queue, owner, known, now) else {
                 self.drop_excess_hand_offs(queue, known, now);
-                if queue.waiting_hand_offs() > 0 {
+                if queue.waiting_hand_offs() > 0 && queue.allowance() > 0 {
                     self.notify_of_hand_offs(queue, owner, effects);
                 }
                 break;
@@ -328,6 +328,9 @@ impl Dispatch {
         known: &QueueState,
         now: Millis,
     ) -> Option<HandOffEvent> {
+        if queue.allowance() == 0 {
+            return None;
+        }
         let get = queue.pending_gets.iter().position(|get| {
             let holder = self.consumers.get(&get.holder);
             get.session == owner && holder.is_none_or(|it| has_turn(queue, get.holder, it))
@@ -359,6 +362,7 @@ impl Dispatch {
         if copy.is_redelivered {
             queue.note_redelivery(known, (copy.position, None), now);
         }
+        queue.use_allowance(1, now);
         let counters = &mut queue.counters;
         counters.deliveries.delivered += 1;
         counters.deliveries.redelivered += u64::from(copy.is_redelivered);

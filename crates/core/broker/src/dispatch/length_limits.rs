@@ -244,7 +244,10 @@ impl Dispatch {
         if !is_full(totals) {
             return false;
         }
-        let taken = self.taken_at_once(&self.queues[&id], totals.messages);
+        let taken = match known.delivery_limits() {
+            Some(_) => 0,
+            None => self.taken_at_once(&self.queues[&id], totals.messages),
+        };
         if taken > 0 {
             // The messages have about the same size.
             let left = totals.messages - taken;

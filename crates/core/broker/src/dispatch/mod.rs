@@ -20,6 +20,7 @@ mod active_reports;
 mod annotations;
 mod arrival_order;
 mod awaited_records;
+mod brakes;
 mod consumer_list;
 mod consumers;
 mod delivery_marks;
@@ -71,7 +72,9 @@ use crate::hold::Hold;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, QueueId, SessionId, ShardId};
 use crate::map::IdMap;
 use crate::shard_state::{AnnotationTable, Fact, QueueState, ShardState};
+use crate::topology::Topology;
 use awaited_records::AwaitedRecords;
+use brakes::GroupBrakes;
 use consumers::{ConsumerTable, SessionDispatch};
 use delivery_marks::DeliveryMarks;
 use delivery_step::DELIVERED_BYTES_MAX;
@@ -127,7 +130,7 @@ pub struct Dispatch {
     loading: usize,
     /// Queues that wait until fewer messages are being removed, in turn.
     backlogged: VecDeque<QueueId>,
-    /// When to check the first message of a queue for expiry.
+    /// When a queue needs a step: its first message expires or is due again, or its allowance returns.
     checks: BTreeSet<(Millis, QueueId)>,
     /// When to check whether the deliveries of a queue have paused.
     mark_checks: BTreeSet<(Millis, QueueId)>,
@@ -136,6 +139,7 @@ pub struct Dispatch {
     rations: DeliveryRations,
     pub(crate) reads: Reads,
     pub(crate) group_leases: GroupLeases,
+    group_brakes: GroupBrakes,
     pending_facts: PendingFacts,
     /// Decided, and not in the shard state yet.
     unapplied_annotations: AnnotationTable,
@@ -183,6 +187,7 @@ impl Dispatch {
             rations: DeliveryRations::default(),
             reads: Reads::default(),
             group_leases: GroupLeases::default(),
+            group_brakes: GroupBrakes::default(),
             pending_facts: PendingFacts::default(),
             unapplied_annotations: AnnotationTable::default(),
             unread_history_entries: BTreeMap::new(),
@@ -275,6 +280,7 @@ impl Dispatch {
             self.ack_checks.first().map(|(at, _)| *at),
             self.reads.deadline(),
             self.group_leases.deadline(),
+            self.group_brakes.deadline(),
             self.pending_loads.deadline(),
             self.awaited.deadline(),
             self.sweep.deadline(),
@@ -398,6 +404,7 @@ impl Dispatch {
     pub fn advance(
         &mut self,
         shard_state: &ShardState,
+        topology: &Topology,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
@@ -459,7 +466,7 @@ impl Dispatch {
             self.pending_loads.request_page(slot, now, effects);
         }
         let earlier = effects.events.len();
-        let served = self.serve_reads(shard_state, now, records, effects);
+        let served = self.serve_reads(shard_state, topology, now, records, effects);
         if served.is_behind {
             self.lag.served_backlog(now);
         }
@@ -480,19 +487,24 @@ impl Dispatch {
     pub fn advance_reads(
         &mut self,
         shard_state: &ShardState,
+        topology: &Topology,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
     ) {
         self.pending_loads.advance(now);
         self.leads.advance(now);
-        self.serve_reads(shard_state, now, records, effects);
+        self.serve_reads(shard_state, topology, now, records, effects);
         self.pending_loads.send_requests(effects);
     }
 
     /// When [`Dispatch::advance_reads`] is due.
     pub fn reads_deadline(&self) -> Option<Millis> {
-        let deadlines = [self.reads.deadline(), self.pending_loads.deadline()];
+        let deadlines = [
+            self.reads.deadline(),
+            self.pending_loads.deadline(),
+            self.group_brakes.deadline(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 

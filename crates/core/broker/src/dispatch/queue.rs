@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::ack_deadlines::AckDeadlines;
+use super::brakes::QueueBrake;
 use super::consumer_list::ConsumerList;
 use super::delivery_marks::DeliveryMarks;
 use super::group_turns::GroupTurns;
@@ -75,12 +76,14 @@ pub(super) struct QueueDispatch {
     pub reads_far: bool,
     /// The number of active pauses; while there are any, nothing is delivered.
     pub paused: u32,
+    /// Only for queues with limits on their deliveries, as of the last step.
+    pub brake: Option<Box<QueueBrake>>,
     /// Counted returns so far, and those of them that no longer wait for the log.
     pub returns_begun: u64,
     pub returns_ended: u64,
     /// The active consumer has left. Nothing may overtake the messages that it has returned.
     pub awaits_returns: bool,
-    /// When to check the first message for expiry.
+    /// Its time in [`Dispatch::checks`](super::Dispatch).
     pub check: Option<Millis>,
     /// Messages that it has not passed arrived since the last step. They can be delivered even with
     /// a TTL of zero.

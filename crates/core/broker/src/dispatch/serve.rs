@@ -49,7 +49,14 @@ impl DeliveryStep<'_> {
             let holder = consumers.get(&get.holder);
             // Front ends also get single messages for a consumer that shares a window.
             let is_consumer = holder.is_some();
-            let next = match holder.is_none_or(|holder| has_turn(queue, get.holder, holder)) {
+            // An empty answer would tell a client that polls that the queue is drained.
+            if !is_consumer && queue.awaits_rate(self.known) {
+                queue.pending_gets.push_front(get);
+                break;
+            }
+            let may_take = queue.allowance() > 0
+                && holder.is_none_or(|holder| has_turn(queue, get.holder, holder));
+            let next = match may_take {
                 true => self.next_unfiltered(queue, MessageRequester::Detached, &mut get.scan, 1),
                 false => NextMessage::Nothing,
             };
@@ -123,6 +130,11 @@ impl DeliveryStep<'_> {
             }
             // Consumers before this one cannot receive anything in this step.
             at = consumer.rank;
+            if queue.allowance() == 0 && !consumer.browses() {
+                self.end_fetch(queue, id, consumer);
+                (at, is_bare) = (at.after(), true);
+                continue;
+            }
             let next = self.next_for(queue, id, consumer);
             match self.once_converted(queue, next, consumer.session) {
                 NextMessage::Found(found)
@@ -164,13 +176,7 @@ impl DeliveryStep<'_> {
                     at = at.after();
                 }
                 NextMessage::Nothing => {
-                    // A fetch does not wait for future messages.
-                    if consumer.fetching > 0 && !consumer.drain_awaits_returns(queue) {
-                        consumer.fetching = 0;
-                        consumer.answer_drain(id, self.effects);
-                        consumer.notified = false;
-                        queue.consumers.list(id, consumer);
-                    }
+                    self.end_fetch(queue, id, consumer);
                     queue.park(id, consumer);
                     at = at.after();
                     is_bare = queue.first_free(self.known).is_none();
@@ -188,6 +194,22 @@ impl DeliveryStep<'_> {
         let consumers = &queue.consumers;
         self.lags |=
             self.is_over() && consumers.all_take_all() && consumers.has_waiting_receivers();
+    }
+
+    /// A fetch does not wait for future messages.
+    #[inline]
+    pub fn end_fetch(
+        &mut self,
+        queue: &mut QueueDispatch,
+        id: ConsumerId,
+        consumer: &mut Consumer,
+    ) {
+        if consumer.fetching > 0 && !consumer.drain_awaits_returns(queue) {
+            consumer.fetching = 0;
+            consumer.answer_drain(id, self.effects);
+            consumer.notified = false;
+            queue.consumers.list(id, consumer);
+        }
     }
 
     /// Notifies a browser once that it has reached the end.
@@ -212,6 +234,7 @@ impl DeliveryStep<'_> {
     ) {
         let mut at = ConsumerRank::FIRST;
         while let Some(id) = queue.consumers.watching_from(at)
+            && queue.allowance() > 0
             && queue.first_free(self.known).is_some()
         {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
@@ -333,6 +356,7 @@ impl DeliveryStep<'_> {
         // A browsed message stays, so its queue has delivered nothing.
         if !mode.browses() {
             queue.counters.deliveries.count(&delivery);
+            queue.use_allowance(1, self.now);
         }
         delivery
     }

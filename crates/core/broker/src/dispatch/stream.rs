@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use super::brakes::UNLIMITED;
 use super::consumer_list::ConsumerRank;
 use super::consumers::{Consumer, ConsumerTable, SessionDispatch};
 use super::delivery_step::DeliveryStep;
@@ -195,13 +196,20 @@ impl DeliveryStep<'_> {
         let arrived = queue.readers.get_or_insert_default().take_arrived(end);
         queue.open_readers(arrived.into_iter(), consumers);
         let mut at = ConsumerRank::FIRST;
-        while let Some(id) = queue.consumers.open_from(at) {
+        // Without an allowance, only browsers and the consumers that fetch need an answer.
+        while let Some(id) = match queue.allowance() {
+            0 => queue.consumers.polling_from(at),
+            _ => queue.consumers.open_from(at),
+        } {
             if self.is_over() {
                 return true;
             }
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
             at = consumer.rank;
-            if is_served(queue, id, consumer, sessions) {
+            if queue.allowance() == 0 && !consumer.browses() {
+                self.end_fetch(queue, id, consumer);
+                at = at.after();
+            } else if is_served(queue, id, consumer, sessions) {
                 let bytes = self.take_turn(queue, id, consumer);
                 self.count_bytes(bytes.max(self.delivery_bytes_min));
             } else {
@@ -230,16 +238,18 @@ impl DeliveryStep<'_> {
             readers.subscriptions.insert(id, reader);
             return bytes;
         }
-        let end = match consumer.browses() {
-            true => consumer.end.at(Band::FIRST),
-            false => self.known.next_position(Band::FIRST),
+        let (end, allowance) = match consumer.browses() {
+            true => (consumer.end.at(Band::FIRST), UNLIMITED),
+            false => (self.known.next_position(Band::FIRST), queue.allowance()),
         };
         let scan = MessageScan {
             receiver: consumer.session,
             pages: self.known.log(),
             from: consumer.offset(),
             end,
-            messages_max: consumer.can_take_now().min(TURN_MESSAGES_MAX) as u32,
+            messages_max: consumer
+                .can_take_now()
+                .min(TURN_MESSAGES_MAX.min(allowance)) as u32,
             bytes_max: self.rations.limit(consumer.session, TURN_BYTES_MAX),
             tags: None,
         };
@@ -335,6 +345,7 @@ impl DeliveryStep<'_> {
         };
         if !consumer.browses() {
             queue.counters.deliveries.count(&delivery);
+            queue.use_allowance(1, self.now);
         }
         if consumer.is_single_active() && consumer.options.ack_mode != AckMode::Auto {
             let readers = queue.readers.get_or_insert_default();
@@ -383,7 +394,9 @@ impl DeliveryStep<'_> {
     /// Notifies consumers once that a fetch would return a message.
     fn notify_readers(&mut self, queue: &mut QueueDispatch, consumers: &mut ConsumerTable) {
         let mut at = ConsumerRank::FIRST;
-        while let Some(id) = queue.consumers.watching_from(at) {
+        while let Some(id) = queue.consumers.watching_from(at)
+            && queue.allowance() > 0
+        {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
             at = consumer.rank.after();
             let next = self.known.next_live(consumer.offset());

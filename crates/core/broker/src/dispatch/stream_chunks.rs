@@ -162,7 +162,7 @@ impl DeliveryStep<'_> {
         (id, consumer): (ConsumerId, &mut Consumer),
         reader: &mut ChunkReader,
     ) -> u64 {
-        let mut scan = self.scan_chunk(consumer, reader);
+        let mut scan = self.scan_chunk(consumer, reader, queue.allowance());
         scan.drop_others();
         if scan.messages > 0 && !self.rations.take(consumer.session, scan.bytes as u64) {
             queue.consumers.close(id, consumer);
@@ -175,6 +175,7 @@ impl DeliveryStep<'_> {
             consumer.count_delivered();
             reader.messages_max = MESSAGES_MAX.min(2 * reader.messages_max);
             queue.counters.deliveries.delivered += u64::from(scan.messages);
+            queue.use_allowance(scan.messages.into(), self.now);
             let chunk = ChunkDelivery {
                 stream: self.id,
                 first: scan.first,
@@ -207,12 +208,17 @@ impl DeliveryStep<'_> {
         scan.bytes as u64
     }
 
-    fn scan_chunk(&mut self, consumer: &Consumer, reader: &ChunkReader) -> ChunkScan {
+    fn scan_chunk(
+        &mut self,
+        consumer: &Consumer,
+        reader: &ChunkReader,
+        allowance: u64,
+    ) -> ChunkScan {
         let log = self.known.log();
         let bytes_max = self.rations.limit(consumer.session, reader.bytes_max) as usize;
         let mut scan = ChunkScan {
             next: consumer.offset(),
-            messages_max: reader.messages_max,
+            messages_max: allowance.min(reader.messages_max.into()) as u16,
             ..ChunkScan::default()
         };
         for _ in 0..SPANS_MAX {

@@ -40,6 +40,7 @@ pub(super) fn is_temporary(names: TopologyScope<'_>, change: &TopologyChange) ->
         | TopologyChange::DeleteGroup { .. }
         | TopologyChange::RetireGroup { .. }
         | TopologyChange::DeleteGroupAt { .. }
+        | TopologyChange::SetPaused { .. }
         | TopologyChange::SetUser(_)
         | TopologyChange::DeleteUser { .. }
         | TopologyChange::SetNamespace(_)

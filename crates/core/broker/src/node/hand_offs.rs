@@ -78,12 +78,15 @@ fn is_plain(spec: &QueueSpec, head: &MessageHead) -> bool {
         removal: None,
         history_ms: None,
         history_bytes_max: None,
+        delivery_rate: None,
+        dispatch_start: None,
     } = spec.effective_options()
     else {
         return false;
     };
     spec.queue_type == QueueType::Classic
         && spec.intake.is_none()
+        && !spec.is_paused
         && !returns.first
         && *message_ttl_ms != Some(0)
         && (spec.granted_durable || !head.summary.flags.has(EntryFlags::PERSISTENT))

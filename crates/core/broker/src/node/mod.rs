@@ -450,7 +450,9 @@ impl Node {
         self.pending_loads.advance(now);
         self.trim(now, effects);
         for shard in self.shards.values_mut() {
-            let units = shard.dispatch.advance(&shard.state, now, records, effects);
+            let units = shard
+                .dispatch
+                .advance(&shard.state, &self.visible, now, records, effects);
             self.visible.work().charge(units);
             while let Some(source) = shard.dispatch.filters.next_exhausted() {
                 self.visible.note_exhausted_consumer(source);

@@ -310,8 +310,9 @@ impl Node {
             };
             self.idle.pop_first();
             self.idle_at.remove(&id);
-            // The end of an intake starts the idle time anew.
-            let Some(queue) = (self.planned.queue_by_id(id)).filter(|it| it.spec.intake.is_none())
+            // The end of an intake or a pause starts the idle time anew.
+            let queue = self.planned.queue_by_id(id);
+            let Some(queue) = queue.filter(|it| it.spec.intake.is_none() && !it.spec.is_paused)
             else {
                 continue;
             };

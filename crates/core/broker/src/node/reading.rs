@@ -125,7 +125,7 @@ impl Node {
             }
         }
         let shard = &mut self.shards[ShardId::LOG];
-        (shard.dispatch).advance_reads(&shard.state, now, records, effects);
+        (shard.dispatch).advance_reads(&shard.state, &self.visible, now, records, effects);
         self.page_cache.evict(&mut shard.state);
     }
 

@@ -70,7 +70,7 @@ pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use ledger::IntakeLedger;
 pub use live_messages::{HeldReport, LiveWalk, LiveWalkStep, SpanWalk};
 pub use named_partitions::NamedPartitionFact;
-pub use options::{LengthLimits, Retention, ReturnRules};
+pub use options::{DeliveryLimits, LengthLimits, Retention, ReturnRules};
 pub(crate) use owner_groups::OwnerGroups;
 pub(crate) use pages::{
     AgedRun, AgingIndex, DueTrim, MessageSpan, TimedPage, TrimBounds, TrimSize,

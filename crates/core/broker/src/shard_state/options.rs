@@ -8,8 +8,8 @@ use crate::band::Band;
 use crate::id::QueueId;
 use crate::message_group::GroupBy;
 use crate::topology::{
-    DelayedReturns, Overflow, QueueOptions, QueueSpec, QueueType, RetryDelay, ReturnOptions,
-    Topology,
+    DelayedReturns, DispatchStart, Overflow, QueueOptions, QueueSpec, QueueType, RetryDelay,
+    ReturnOptions, Topology,
 };
 
 /// How many messages a partition or stream retains.
@@ -83,6 +83,27 @@ impl LengthLimits {
     }
 }
 
+/// What holds the deliveries of a queue back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct DeliveryLimits {
+    pub is_paused: bool,
+    pub per_second: Option<u64>,
+    pub start: Option<DispatchStart>,
+}
+
+impl DeliveryLimits {
+    /// `None` if nothing does.
+    pub fn of(spec: &QueueSpec) -> Option<Box<DeliveryLimits>> {
+        let options = spec.effective_options();
+        let limits = DeliveryLimits {
+            is_paused: spec.is_paused,
+            per_second: options.delivery_rate,
+            start: options.dispatch_start,
+        };
+        (limits != DeliveryLimits::default()).then(|| Box::new(limits))
+    }
+}
+
 /// How a queue treats returned messages that it delivers before all others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReturnRules {
@@ -142,6 +163,7 @@ pub(super) struct EnforcedOptions {
     return_rules: Option<Box<ReturnRules>>,
     /// `None` if the queue has no limits.
     length_limits: Option<Box<LengthLimits>>,
+    delivery_limits: Option<Box<DeliveryLimits>>,
     /// Present if and only if the queue is a stream.
     retention: Option<Box<Retention>>,
     keeps_history: bool,
@@ -164,6 +186,7 @@ impl EnforcedOptions {
                     keeps_unread: false,
                 })),
                 is_single_active: options.single_active_consumer,
+                delivery_limits: DeliveryLimits::of(spec),
                 syncs_all,
                 ..EnforcedOptions::default()
             };
@@ -179,6 +202,7 @@ impl EnforcedOptions {
             has_dead_letter: options.dead_letter.is_some(),
             return_rules: ReturnRules::of(&options.returns).map(Box::new),
             length_limits: LengthLimits::of(options).map(Box::new),
+            delivery_limits: DeliveryLimits::of(spec),
             retention: None,
             keeps_history: spec.keeps_history(),
             has_backlog_arrived: spec.has_backlog_arrived,
@@ -229,6 +253,10 @@ impl QueueState {
 
     pub fn length_limits(&self) -> Option<&LengthLimits> {
         self.options.length_limits.as_deref()
+    }
+
+    pub fn delivery_limits(&self) -> Option<&DeliveryLimits> {
+        self.options.delivery_limits.as_deref()
     }
 
     /// Whether messages stay in the queue when they are delivered.

@@ -44,6 +44,7 @@ pub(super) fn redeclare_queue(
             policies: known.spec.policies.clone(),
             intake: known.spec.intake.clone(),
             has_backlog_arrived: known.spec.has_backlog_arrived,
+            is_paused: known.spec.is_paused,
             ..requested
         };
         spec.policies = scope.queue_policies(&spec);

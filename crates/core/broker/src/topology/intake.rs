@@ -74,6 +74,8 @@ impl QueueSpec {
             ack_timeout_ms: options.ack_timeout_ms,
             history_ms: options.history_ms,
             history_bytes_max: options.history_bytes_max,
+            delivery_rate: options.delivery_rate,
+            dispatch_start: options.dispatch_start,
         })
     }
 

@@ -59,6 +59,7 @@ mod partitions;
 mod parts;
 mod pattern;
 mod pattern_trie;
+mod pauses;
 mod payers;
 mod permission;
 mod plan;
@@ -123,6 +124,7 @@ pub use newer_option::NewerOption;
 pub use options::UnknownOption;
 pub use pattern::Pattern;
 pub use patterns::{InvalidPattern, ListMatcher, NamePattern, compile_pattern};
+pub use pauses::PauseTarget;
 pub use permission::{
     Action, NamespaceAccess, Permission, PermissionSpec, TopicPermission, TopicPermissionSpec,
 };

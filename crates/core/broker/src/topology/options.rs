@@ -15,7 +15,8 @@ use super::namespace::NamespaceSpec;
 use super::permission::{PermissionSpec, TopicPermissionSpec};
 use super::policy::*;
 use super::queue_options::{
-    DeadLetter, DeadLetterStrategy, DelayedReturns, Overflow, QueueType, RemovalOptions,
+    DeadLetter, DeadLetterStrategy, DelayedReturns, DispatchStart, Overflow, QueueType,
+    RemovalOptions,
 };
 use super::spec::*;
 use super::subqueues::SubqueueSpec;
@@ -122,7 +123,10 @@ stored_options! {
         112 => options.returns.attempts_default,
         114 => options.priority_min,
         116 => options.ack_timeout_is_error,
+        160 => is_paused,
+        162 => options.delivery_rate,
         101 => payer,
+        165 => options.dispatch_start,
     }
     PolicySpec {
         2 => targets,
@@ -151,6 +155,7 @@ stored_options! {
         99 => options.timeline,
         180 => options.group_by,
         100 => options.history_bytes_max,
+        162 => options.delivery_rate,
     }
     BindingSpec {
         2 => filter,
@@ -161,6 +166,7 @@ stored_options! {
         2 => config,
         4 => namespace,
         18 => retirement,
+        160 => is_paused,
         101 => payer,
     }
     UserSpec {
@@ -403,6 +409,20 @@ impl OptionValue for Arc<[Option<PartitionsSpec>]> {
         let count = u16::try_from(reader.count()?).map_err(|_| Undecodable("broker groups"))?;
         let groups = (0..count).map(|_| reader.option(PartitionsSpec::read));
         groups.collect()
+    }
+}
+
+impl OptionValue for DispatchStart {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_number(self.consumers.into());
+        out.put_number(self.wait_ms.into());
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        Ok(DispatchStart {
+            consumers: reader.u32()?,
+            wait_ms: reader.u32()?,
+        })
     }
 }
 

@@ -37,6 +37,7 @@ pub enum TopologyAnswer {
         id: QueueId,
         created: bool,
     },
+    /// Also the answer to a pause of a group.
     QueueConfigured,
     Deleted {
         existed: bool,
@@ -141,6 +142,7 @@ impl TopologyScope<'_> {
                 Ok(self.plan_delete_group(name))
             }
             TopologyChange::RetireGroup { name } => Ok(self.plan_retire_group(name)),
+            TopologyChange::SetPaused { target, is_paused } => self.plan_pause(target, *is_paused),
             TopologyChange::SetUser(spec) => self.topology.plan_set_user(spec),
             TopologyChange::DeleteUser { name } => Ok(self.topology.plan_delete_user(name)),
             TopologyChange::SetNamespace(spec) => self.topology.plan_set_namespace(spec),
@@ -404,6 +406,7 @@ impl TopologyScope<'_> {
         };
         if let Some(group) = known {
             spec.payer.clone_from(&group.spec.payer);
+            spec.is_paused = group.spec.is_paused;
             spec.unknown_options = group.spec.unknown_options.clone();
             if group.spec == spec {
                 return Ok(TopologyPlan::nothing(answer));

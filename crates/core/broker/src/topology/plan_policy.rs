@@ -57,6 +57,9 @@ impl TopologyScope<'_> {
         if spec.options.group_by.is_some() {
             topology.require_version(crate::node::MACHINE_VERSION_SEVENTH, "order by key")?;
         }
+        if spec.options.delivery_rate.is_some() {
+            topology.require_version(crate::node::MACHINE_VERSION_SEVENTH, "a delivery rate")?;
+        }
         if let Some(subqueues) = &spec.options.subqueues {
             subqueues.check(topology)?;
         }

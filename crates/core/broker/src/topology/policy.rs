@@ -97,6 +97,8 @@ pub struct PolicyOptions {
     pub ack_timeout_ms: Option<u64>,
     pub history_ms: Option<u64>,
     pub history_bytes_max: Option<u64>,
+    /// In a partitioned address, it limits each consumer group.
+    pub delivery_rate: Option<u64>,
     /// The alternate address of an address.
     pub alternate: Option<Arc<str>>,
     /// The queues that each address gets.
@@ -207,6 +209,8 @@ impl<'p> MatchingPolicies<'p> {
     /// The retention of a policy prevails over the declared one.
     fn merge_stream(self, options: &mut QueueOptions) {
         let policies = self.user.into_iter().chain(self.operator);
+        let rates = policies.clone().filter_map(|it| it.options.delivery_rate);
+        options.delivery_rate = rates.min();
         let bytes_max = policies.filter_map(|policy| policy.options.body_bytes_max);
         options.body_bytes_max = bytes_max.min().or(options.body_bytes_max);
         let age_ms_max = self.user.and_then(|policy| policy.options.age_ms_max);
@@ -272,6 +276,7 @@ fn add_limits(options: &mut QueueOptions, policy: &PolicyOptions) {
         (&mut options.ack_timeout_ms, policy.ack_timeout_ms),
         (&mut options.history_ms, policy.history_ms),
         (&mut options.history_bytes_max, policy.history_bytes_max),
+        (&mut options.delivery_rate, policy.delivery_rate),
         (&mut options.returns.delay.min_ms, policy.retry_delay.min_ms),
         (&mut options.returns.delay.max_ms, policy.retry_delay.max_ms),
     ] {

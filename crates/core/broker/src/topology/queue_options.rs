@@ -79,6 +79,24 @@ pub struct QueueOptions {
     pub history_ms: Option<u64>,
     /// The maximum size of their records. With neither of the two, the queue has no history.
     pub history_bytes_max: Option<u64>,
+    /// The maximum number of deliveries per second, to all consumers together. Only a policy sets it.
+    pub delivery_rate: Option<u64>,
+    /// `None` if the first consumer is served at once.
+    pub dispatch_start: Option<DispatchStart>,
+}
+
+/// How long deliveries wait when a queue without consumers gets one, so that message groups are spread over several.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DispatchStart {
+    /// This many consumers end the wait. 0 if no number does.
+    pub consumers: u32,
+    pub wait_ms: u32,
+}
+
+impl DispatchStart {
+    pub fn is_reached_by(self, consumers: usize) -> bool {
+        (1..=consumers).contains(&(self.consumers as usize))
+    }
 }
 
 /// Refines how messages leave a queue without being consumed, and when an idle queue is deleted.

@@ -6,6 +6,7 @@ use super::component::{ComponentChange, ComponentParameter};
 use super::deduplication::DeduplicationSpec;
 use super::namespace::NamespaceSpec;
 use super::options::UnknownOption;
+use super::pauses::PauseTarget;
 use super::permission::{PermissionSpec, TopicPermissionSpec};
 use super::policy::{AddressPolicies, PolicyLayer, PolicySpec, QueuePolicies};
 use super::queue_options::{QueueOptions, QueueType};
@@ -231,6 +232,8 @@ pub struct QueueSpec {
     /// In a [`Command::Change`](crate::command_batch::Command::Change), it marks an auto-delete queue that only
     /// sessions of this lead use. Such a queue stays volatile in a cluster.
     pub ends_with_lead: bool,
+    /// An operator has paused its deliveries. Set by [`TopologyChange::SetPaused`].
+    pub is_paused: bool,
     /// The user whose client created it.
     pub declared_by: Option<Arc<str>>,
     /// The options as declared. Only declarations are compared with them; everything else reads
@@ -261,6 +264,7 @@ impl QueueSpec {
             intake: None,
             has_backlog_arrived: false,
             ends_with_lead: false,
+            is_paused: false,
             declared_by: None,
             options: QueueOptions::default(),
             policies: None,
@@ -342,6 +346,8 @@ pub struct ConsumerGroupSpec {
     pub config: Arc<[u8]>,
     /// Above 0 if the group is deleted and only its cursors are kept; higher for later deletions.
     pub retirement: u64,
+    /// An operator has paused its deliveries. Set by [`TopologyChange::SetPaused`].
+    pub is_paused: bool,
     /// The user who pays for its memory, if nothing else says so. Set when a change is logged.
     pub payer: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
@@ -354,6 +360,7 @@ impl ConsumerGroupSpec {
             name: name.into(),
             config: config.into(),
             retirement: 0,
+            is_paused: false,
             payer: None,
             unknown_options: Box::default(),
         }
@@ -424,6 +431,11 @@ pub enum TopologyChange {
     DeleteGroupAt {
         name: Arc<str>,
         at: BrokerGroup,
+    },
+    /// Holds back the deliveries of a queue or a group, or lets them go on.
+    SetPaused {
+        target: PauseTarget,
+        is_paused: bool,
     },
     SetUser(UserSpec),
     DeleteUser {

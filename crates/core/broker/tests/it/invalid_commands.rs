@@ -156,6 +156,7 @@ fn invalid_commands_are_answered() {
     world.commands.push(S, Command::Resume);
     for offset in [0, 1, u64::MAX] {
         let read = PartitionRead {
+            group: None,
             partition: nowhere,
             offset: Position(offset),
             messages_max: u32::MAX,

@@ -252,6 +252,7 @@ impl ScriptWorld {
 
     pub fn read(&mut self, words: &ScriptWords<'_>, session: SessionId) {
         let read = PartitionRead {
+            group: words.value("group").map(|name| self.groups[name]),
             partition: self.partition(words.plain[1]),
             offset: Position(words.number("offset").unwrap_or(0)),
             messages_max: words.number("max").unwrap_or(32) as u32,

@@ -154,6 +154,7 @@ impl HoleModel {
         let (test, partition, stream) = (&mut self.test, self.partition, self.stream);
         let later = &self.messages[self.messages.partition_point(|it| it.0 < offset)..];
         let read = PartitionRead {
+            group: None,
             partition,
             offset: Position(offset),
             messages_max: 1,

@@ -18,10 +18,10 @@ use broker::offsets::{OffsetJump, OffsetOwner};
 use broker::timeline::TimelineSettings;
 use broker::topology::{
     AddressSpec, BindingTargetName, ConsumerGroupSpec, DeadLetter, DeadLetterStrategy,
-    DeduplicationSpec, DelayedReturns, HistorySpec, KeyRetention, KeyWindowSpec, NamespaceSpec,
-    Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueOptions, QueueSpec,
-    QueueType, RemovalOptions, RetryDelay, ReturnOptions, Router, TopologyAnswer, TopologyChange,
-    UnusedCondition,
+    DeduplicationSpec, DelayedReturns, DispatchStart, HistorySpec, KeyRetention, KeyWindowSpec,
+    NamespaceSpec, Overflow, PauseTarget, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
+    QueueOptions, QueueSpec, QueueType, RemovalOptions, RetryDelay, ReturnOptions, Router,
+    TopologyAnswer, TopologyChange, UnusedCondition,
 };
 
 use super::script_words::{ScriptWords, duration, equals, mode, number};
@@ -226,6 +226,18 @@ impl ScriptWorld {
                     false => TopologyChange::DeleteGroup { name },
                 };
                 self.change(session, line, change);
+            }
+            verb @ ("pause" | "unpause") => {
+                let target = match words.has("group") {
+                    true => PauseTarget::Group(plain[1].into()),
+                    false => PauseTarget::Queue(plain[1].into()),
+                };
+                let is_paused = verb == "pause";
+                self.change(
+                    session,
+                    line,
+                    TopologyChange::SetPaused { target, is_paused },
+                );
             }
             "publish" | "send" | "append" => self.publish(&words, session),
             "fill" => self.fill(&words, session),
@@ -555,6 +567,11 @@ impl ScriptWorld {
             dead_letter_strategy: dead_letter_strategy(words),
             history_ms: words.time("history"),
             history_bytes_max: words.number("history-bytes"),
+            delivery_rate: None,
+            dispatch_start: words.time("start-wait").map(|ms| DispatchStart {
+                consumers: words.number("start-consumers").unwrap_or(0) as u32,
+                wait_ms: ms as u32,
+            }),
             ack_timeout_ms: None,
             removal: RemovalOptions {
                 ignores_fallback: words.has("no-fallback"),
@@ -607,6 +624,7 @@ impl ScriptWorld {
                 dead_letter_key: name("dead-letter-key"),
                 dead_letter_strategy: dead_letter_strategy(words),
                 alternate: name("alternate"),
+                delivery_rate: words.number("rate"),
                 timeline: words.has("timeline"),
                 group_by: words
                     .value("group-by")

@@ -150,6 +150,7 @@ impl LinkEnd for PartitionSource {
             && let Some(next) = self.lanes.next_read(cx.room(), READ_MESSAGES_MAX)
         {
             let read = PartitionRead {
+                group: None,
                 partition: self.partitions[next.lane as usize],
                 offset: Position(next.offset),
                 messages_max: next.messages_max as u32,

@@ -175,6 +175,8 @@ pub(super) fn queue_options(
         removal: None,
         history_ms: queue_history::declared_ms(table),
         history_bytes_max: number(HISTORY_BYTES),
+        delivery_rate: None,
+        dispatch_start: None,
         overflow: text("x-overflow").as_deref().map(|name| match name {
             "reject-publish" => Overflow::Refuse,
             "reject-publish-dlx" if !is_quorum => Overflow::RefuseAndDeadLetter,

@@ -293,6 +293,7 @@ impl Question {
 /// Reads the message at an offset, without waiting for one.
 pub fn read_one(partition: PartitionId, offset: Position) -> PartitionRead {
     PartitionRead {
+        group: None,
         partition,
         offset,
         messages_max: 1,

@@ -429,6 +429,7 @@ fn start_read(
         Selection::Filter(filter) => (None, Some(Arc::clone(filter))),
     };
     let read = PartitionRead {
+        group: Some(pull.group),
         partition: pull.partition,
         offset: pull.offset,
         messages_max: pull.messages_max,

@@ -65,6 +65,7 @@ impl RocketmqCoordinator {
             return;
         };
         let read = PartitionRead {
+            group: None,
             partition,
             offset,
             messages_max: READ_MESSAGES_MAX,

@@ -191,6 +191,7 @@ impl Rights {
             }
             // They are for operators, or need a `ChangePermit`.
             Change::Reserve(_)
+            | Change::SetPaused { .. }
             | Change::SetUser(_)
             | Change::DeleteUser { .. }
             | Change::SetNamespace(_)

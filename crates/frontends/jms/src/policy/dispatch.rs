@@ -1,6 +1,7 @@
 //! How many messages a consumer gets in advance, how long it may hold them, and which consumer is served first.
 
 use broker::id::ConsumerId;
+use broker::topology::DispatchStart;
 use openwire::ConsumerInfo;
 
 /// The ranks of strict order within one priority. The order of arrival begins again after this many attachments.
@@ -18,6 +19,7 @@ pub struct DispatchPolicy {
     pub ignores_priority: bool,
     /// The oldest consumer of a queue gets messages until its window is full.
     pub has_strict_order: bool,
+    pub start: Option<DispatchStart>,
     pub slow_ack: Option<SlowAckPolicy>,
 }
 

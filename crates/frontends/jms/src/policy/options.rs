@@ -38,6 +38,7 @@ impl DestinationPolicies {
         QueueOptions {
             dead_letter,
             idle_ms: policy.idle_ms,
+            dispatch_start: policy.dispatch.start,
             removal: removal.unless_default(),
             ..policy.priorities()
         }

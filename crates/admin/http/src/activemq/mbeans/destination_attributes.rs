@@ -151,8 +151,8 @@ static QUEUE: [DestinationAttribute; 14] = [
     attribute(
         "Paused",
         JavaType::Boolean,
-        "Always false: a queue cannot be paused",
-        |_, _| Ok(false.into()),
+        "Whether its deliveries are held back",
+        |mbean, _| Ok(mbean.queue().is_some_and(|it| it.spec.is_paused).into()),
     ),
     attribute(
         "PrioritizedMessages",

@@ -1,13 +1,16 @@
 //! Operations of the MBeans. Each is done as a client of the user does it, with the same rights and
 //! refusals.
 //!
-//! Caveat: what the broker cannot do is missing, such as to pause a queue, and so is what an operator
-//! does at the command line, such as to stop the server.
+//! Caveat: what the broker cannot do is missing, and so is what an operator does at the command line,
+//! such as to stop the server.
+
+use std::time::Duration;
 
 use api::message_request::{MessageSelection, SelectedMessages};
 use api::question::{self, NoRow, Question};
 use api::request::ChangeRequest;
-use broker::topology::Action;
+use broker::shard_state::DeliveryLimits;
+use broker::topology::{Action, QueueSpec};
 use declarations::activemq::object::JmsObject;
 use declarations::resource::{DEFAULT_EXCHANGE, Resource};
 use openwire::primitive::OpenwireValue;
@@ -137,7 +140,7 @@ const SEND_TEXT_WITH_HEADERS: MbeanOperation = operation(
 
 static TOPIC: [MbeanOperation; 2] = [SEND_TEXT, SEND_TEXT_WITH_HEADERS];
 
-pub(in crate::activemq) static QUEUE: [MbeanOperation; 15] = [
+pub(in crate::activemq) static QUEUE: [MbeanOperation; 18] = [
     SEND_TEXT,
     SEND_TEXT_WITH_HEADERS,
     operation(
@@ -163,6 +166,19 @@ pub(in crate::activemq) static QUEUE: [MbeanOperation; 15] = [
             let found = call.browse(Some(&selector_of_id(&call.text(0))))?;
             Ok(found.into_iter().next().into())
         },
+    ),
+    operation("pause", &[], Void, "Holds back all deliveries", |call| {
+        call.set_paused(true)
+    }),
+    operation("resume", &[], Void, "Lets deliveries go on", |call| {
+        call.set_paused(false)
+    }),
+    operation(
+        "isPaused",
+        &[],
+        Boolean,
+        "Whether deliveries are held back",
+        |call| Ok(call.queue().is_paused.into()),
     ),
     operation("purge", &[], Void, "Deletes all messages", |call| {
         call.purge()
@@ -304,6 +320,7 @@ impl MbeanOperation {
             "healthStatus",
             "browse",
             "getMessage",
+            "isPaused",
             "sendTextMessage",
             "getAllJobs",
             "getExecutionCount",
@@ -364,6 +381,11 @@ impl OperationCall<'_> {
         }
     }
 
+    fn queue(&self) -> &QueueSpec {
+        let queue = self.destination().queue();
+        &queue.expect("an operation of a queue").spec
+    }
+
     /// The destination as ActiveMQ's clients name it. A queue of AMQP clients can have a name that
     /// means other queues there, whose messages must not be deleted instead.
     fn openwire(&self) -> Result<Destination, JmxFailure> {
@@ -407,8 +429,21 @@ impl OperationCall<'_> {
         let queue = mbean.queue().expect("an operation of a queue");
         let status = self.server.report(queue.id)?.status;
         let selection = selection.at_most(status.messages());
+        // A consumer gets the messages of such a queue late, or not at all.
+        let limits = DeliveryLimits::of(&queue.spec);
+        if limits.is_some() && target.is_none() {
+            self.check_reader()?;
+            let deletion = question::delete_messages(self.selected(selection));
+            return Ok(self.ask(&deletion)?.messages);
+        }
+        if queue.spec.is_paused {
+            let text = "a paused queue can move its messages only to another queue";
+            return Err(JmxFailure::in_operation(text));
+        }
         let source = self.openwire()?;
-        let work = take(self.server.user, &source, selection, target.as_ref());
+        let delay = limits.map(|it| it.start.map_or(0, |start| start.wait_ms.into()));
+        let delay = delay.map(Duration::from_millis);
+        let work = take(self.server.user, &source, selection, target.as_ref(), delay);
         Ok(Handle::current().block_on(work)?)
     }
 
@@ -428,16 +463,7 @@ impl OperationCall<'_> {
             let mut session = OpenwireSession::open(self.server.user).await?;
             session.produce(&target).await
         })?;
-        let messages = SelectedMessages {
-            vhost: self.vhost(),
-            queue: self.destination().name.to_string(),
-            selection: MessageSelection {
-                selector: selection.selector,
-                ..MessageSelection::default()
-            },
-            limit: Some(selection.count_max),
-        };
-        let result = self.ask(&question::move_messages(messages, name))?;
+        let result = self.ask(&question::move_messages(self.selected(selection), name))?;
         let moved = result.messages;
         match result.why_some_stay() {
             None => Ok(moved),
@@ -445,6 +471,33 @@ impl OperationCall<'_> {
                 "{reason}; {moved} messages were moved before"
             ))),
         }
+    }
+
+    fn selected(&self, selection: OldestMessages) -> SelectedMessages {
+        SelectedMessages {
+            vhost: self.vhost(),
+            queue: self.destination().name.to_string(),
+            selection: MessageSelection {
+                selector: selection.selector,
+                ..MessageSelection::default()
+            },
+            limit: Some(selection.count_max),
+        }
+    }
+
+    fn set_paused(&self, paused: bool) -> Result<Value, JmxFailure> {
+        let (user, name) = (&self.server.user.login.name, &*self.queue().name);
+        let (rights, entries) = self.server.rights();
+        if !rights.permits_jms(Action::Configure, &JmsObject::Queue(name), entries) {
+            let text = format!("user \"{user}\" may not configure {name}");
+            return Err(JmxFailure::forbidden(text));
+        }
+        self.ask(&question::change(ChangeRequest::PauseQueue {
+            vhost: self.vhost(),
+            name: name.to_owned(),
+            paused,
+        }))?;
+        Ok(Value::Null)
     }
 
     fn browse(&self, selector: Option<&str>) -> Result<Vec<Value>, JmxFailure> {

@@ -58,21 +58,25 @@ pub(super) fn selector_of_id(id: &str) -> String {
     format!("JMSMessageID = '{}'", id.replace('\'', "''"))
 }
 
-/// Moves messages to a topic, or deletes them. Returns their number.
+/// Moves messages to a topic, or deletes them. Returns their number. `delay` is set if the queue limits its deliveries,
+/// and says how long it lets a first consumer wait.
 pub(super) async fn take(
     user: &ActivemqUser,
     queue: &Destination,
     selection: OldestMessages,
     topic: Option<&Destination>,
+    delay: Option<Duration>,
 ) -> Result<u64, OpenwireFailure> {
     check_texts([topic.map(|topic| &topic.physical_name)])?;
     let mut session = OpenwireSession::open(user).await?;
     let consumer = session
         .consume(queue, selection.selector.as_deref())
         .await?;
-    let wait = match selection.selector {
-        Some(_) => SEARCH_MAX,
-        None => Duration::ZERO,
+    let wait = match (delay, selection.selector.is_some()) {
+        // The lowest rate is one message a second.
+        (Some(delay), _) => delay + Duration::from_secs(1) + SEARCH_MAX,
+        (None, true) => SEARCH_MAX,
+        (None, false) => Duration::ZERO,
     };
     let (mut taken, mut is_empty) = (0, false);
     while taken < selection.count_max && !is_empty {

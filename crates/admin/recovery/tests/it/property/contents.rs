@@ -242,6 +242,7 @@ impl SimServer {
 
     pub fn read(&mut self, partition: PartitionId, offset: u64, max: u32) -> (Listing, ReadResult) {
         let read = PartitionRead {
+            group: None,
             partition,
             offset: Position(offset),
             messages_max: max,

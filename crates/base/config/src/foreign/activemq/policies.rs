@@ -28,7 +28,7 @@ const ATTRIBUTES: &[(&str, XmlType)] = &[
     ("includeBodyForAdvisory", Flag),
 ];
 
-const DISPATCH: [(&str, XmlType); 7] = [
+const DISPATCH: [(&str, XmlType); 9] = [
     ("queuePrefetch", Size),
     ("queueBrowserPrefetch", Size),
     ("topicPrefetch", Size),
@@ -36,6 +36,8 @@ const DISPATCH: [(&str, XmlType); 7] = [
     ("usePrefetchExtension", Flag),
     ("useConsumerPriority", Flag),
     ("strictOrderDispatch", Flag),
+    ("consumersBeforeDispatchStarts", Size),
+    ("timeBeforeDispatchStarts", Size),
 ];
 
 impl XmlTranslator<'_> {

@@ -21,6 +21,8 @@ pub(super) struct TakeChoice<'a> {
     /// Their records are in memory.
     pub chosen: Vec<ChosenMessage>,
     pub bytes: u64,
+    /// That of the take, or the allowance of its group.
+    pub messages_max: usize,
     /// Exceeded only by a single message.
     bytes_max: u32,
     /// How many new messages the group may still lease.
@@ -63,6 +65,7 @@ impl<'a> TakeChoice<'a> {
             context,
             chosen: Vec::new(),
             bytes: 0,
+            messages_max: take.messages_max as usize,
             bytes_max,
             room,
             passed: Vec::new(),
@@ -74,7 +77,7 @@ impl<'a> TakeChoice<'a> {
     /// How many more messages the take wants.
     pub fn wanted(&self) -> usize {
         match self.bytes < u64::from(self.bytes_max) {
-            true => self.take.messages_max as usize - self.chosen.len(),
+            true => self.messages_max - self.chosen.len(),
             false => 0,
         }
     }

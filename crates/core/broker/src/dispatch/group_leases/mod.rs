@@ -33,6 +33,7 @@ mod waiters;
 use std::collections::VecDeque;
 
 use super::Dispatch;
+use super::brakes::GroupReader;
 use crate::command_batch::{LeaseSource, LeaseTake, TakeResult};
 use crate::event::{Effects, Records};
 use crate::id::{Index, Millis, PartitionId, Position, SessionId, Token};
@@ -133,6 +134,13 @@ impl GroupLeases {
         if self.is_awaited(key.0) {
             self.changed.push(key);
         }
+    }
+
+    /// Lets the waiting takes of a group try again, in the order of their arrival.
+    pub(super) fn wake_group(&mut self, (address, group): GroupReader) {
+        let mut woken = self.waiting.remove_reader(address, group);
+        woken.sort_unstable_by_key(|take| take.serial);
+        self.ready.extend(woken);
     }
 
     #[inline]

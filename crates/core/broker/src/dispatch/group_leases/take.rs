@@ -9,6 +9,7 @@ use crate::command_batch::{
     TakenMessage,
 };
 use crate::dispatch::Dispatch;
+use crate::dispatch::brakes::UNLIMITED;
 use crate::dispatch::rations::AnswerGate;
 use crate::event::{CommandAnswer, Effects, Event, Load};
 use crate::id::{Millis, PartitionId};
@@ -123,11 +124,23 @@ impl Dispatch {
             Err(refusal) => return step.answer(&pending, Err(refusal)),
         };
         step.cost += u64::from(count);
+        let reader = (source.first.address, source.group);
+        let allowance = match pending.take.mode {
+            TakeMode::Lease { .. } | TakeMode::Watch => {
+                self.group_brakes
+                    .allowance(reader, context.topology, context.now)
+            }
+            TakeMode::Peek => UNLIMITED,
+        };
         let TakeOutcome {
             mut taken,
             bytes,
             delay,
-        } = self.take_messages(&mut pending, count, step);
+        } = self.take_messages(&mut pending, count, allowance, step);
+        if allowance != UNLIMITED {
+            self.group_brakes
+                .use_allowance(reader, taken.messages.len(), context.now);
+        }
         if let Some(TakeDelay::Receiver) = delay {
             let soon = context.now.plus(HELD_MS_MIN);
             let until = pending.take.wait_until.map_or(soon, |it| it.max(soon));
@@ -155,6 +168,7 @@ impl Dispatch {
                 || table.is_available(key, is_strict, context)
                 || is_strict && first().is_some_and(|(_, terms)| is_repeated(take.order, &terms));
         }
+        taken.is_available &= allowance > 0;
         let may_wait = take.wait_until.is_some_and(|until| until > context.now);
         match take.mode {
             TakeMode::Lease { .. } if !taken.messages.is_empty() => {
@@ -198,6 +212,7 @@ impl Dispatch {
         &mut self,
         pending: &mut PendingTake,
         count: u32,
+        allowance: u64,
         step: &mut TakeStep<'_, '_>,
     ) -> TakeOutcome {
         let (session, take, turn) = (pending.session, &pending.take, &mut pending.turn);
@@ -217,8 +232,13 @@ impl Dispatch {
             TakeMode::Peek => u64::MAX,
             TakeMode::Watch => return TakeOutcome::default(),
         };
+        // A new group has its cursors by now, so it misses nothing that arrives during a pause.
+        if allowance == 0 {
+            return TakeOutcome::default();
+        }
         let bytes_max = self.rations.limit(session, take.bytes_max);
         let mut choice = TakeChoice::new(session, take, bytes_max, room, context);
+        choice.messages_max = allowance.min(take.messages_max.into()) as usize;
         let (load, has_more) = match source.subscriber {
             Some(id) => {
                 let subscriber = (source.first.address, source.group, id);
@@ -276,7 +296,7 @@ impl Dispatch {
         }
         if let TakeMode::Lease { duration_ms, .. } = take.mode {
             self.grant(take, &taken, context.now.plus(duration_ms));
-            self.pass(take, &choice, context);
+            self.pass(take, &choice, allowance, context);
         }
         TakeOutcome {
             taken,
@@ -351,7 +371,13 @@ impl Dispatch {
     }
 
     /// Moves the group past the messages that it has skipped, and those that no longer exist.
-    fn pass(&mut self, take: &LeaseTake, choice: &TakeChoice<'_>, context: LeaseContext<'_>) {
+    fn pass(
+        &mut self,
+        take: &LeaseTake,
+        choice: &TakeChoice<'_>,
+        allowance: u64,
+        context: LeaseContext<'_>,
+    ) {
         for (partition, position) in choice.lost.iter().copied() {
             let ended = LeaseChange::Ended(position..position.next());
             self.change_leases((partition, take.source.group), ended);
@@ -362,7 +388,10 @@ impl Dispatch {
             if untaken.start < next {
                 self.change_leases(key, LeaseChange::Passed(next));
             }
-            self.leads.read(partition, next, untaken.end);
+            // Publishers do not wait for a group that is held back.
+            if allowance == UNLIMITED {
+                self.leads.read(partition, next, untaken.end);
+            }
         }
     }
 }

@@ -186,6 +186,21 @@ impl WaitingTakes {
         removed
     }
 
+    pub(super) fn remove_reader(
+        &mut self,
+        address: AddressId,
+        group: ConsumerGroupId,
+    ) -> Vec<PendingTake> {
+        let mut removed = Vec::new();
+        while let Some(line) = self
+            .first_line(address, group)
+            .filter(|it| it.group == group)
+        {
+            self.remove_line(line, &mut removed);
+        }
+        removed
+    }
+
     pub(super) fn remove_address(&mut self, address: AddressId) -> Vec<PendingTake> {
         let mut removed = Vec::new();
         while let Some(line) = self.first_line(address, ConsumerGroupId(0)) {

@@ -12,6 +12,7 @@ mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::brakes::GroupReader;
 use super::filters::FilterEvaluator;
 use crate::command_batch::{Destination, KeySearch, OffsetBoundary, PartitionRead};
 use crate::event::{DelayedPlace, LookupCandidate, Records};
@@ -196,6 +197,17 @@ impl Reads {
             let key = *key;
             self.take_waiting(key);
         }
+    }
+
+    /// Lets the waiting reads of a group try again, in the order of their arrival.
+    pub(super) fn wake_group(&mut self, (address, group): GroupReader) {
+        let first = (PartitionId { address, number: 0 }, 0);
+        let all = self.waiting.range(first..);
+        let all = all.take_while(|((partition, _), _)| partition.address == address);
+        let own = all.filter(|(_, (.., read))| read.group == Some(group));
+        let mut keys = Vec::from_iter(own.map(|(key, _)| *key));
+        keys.sort_unstable_by_key(|(_, number)| *number);
+        keys.into_iter().for_each(|key| self.take_waiting(key));
     }
 
     fn take_waiting(&mut self, key: (PartitionId, u64)) {

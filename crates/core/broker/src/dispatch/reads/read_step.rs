@@ -27,8 +27,14 @@ pub(super) enum ReadStep {
 }
 
 impl ReadTask {
-    /// Several messages together do not exceed `ration`.
-    pub fn step(self, context: ReadContext<'_>, receiver: SessionId, ration: u32) -> ReadStep {
+    /// Several messages together do not exceed `ration` bytes, and a read finds at most `allowance` of them.
+    pub fn step(
+        self,
+        context: ReadContext<'_>,
+        receiver: SessionId,
+        ration: u32,
+        allowance: u64,
+    ) -> ReadStep {
         let (shard_state, records) = (context.shard_state, context.records);
         match self {
             ReadTask::Find(message) => match records.record(message) {
@@ -52,7 +58,7 @@ impl ReadTask {
                 }
                 ReadStep::Done(Ok(CommandAnswer::Bounds(bounds(partition, shard_state))))
             }
-            ReadTask::Read(read) => read_step(read, context, receiver, ration),
+            ReadTask::Read(read) => read_step(read, context, receiver, ration, allowance),
             ReadTask::Search(search) => search.step(shard_state, records),
         }
     }
@@ -93,6 +99,7 @@ fn read_step(
     context: ReadContext<'_>,
     receiver: SessionId,
     ration: u32,
+    allowance: u64,
 ) -> ReadStep {
     let ReadContext {
         shard_state,
@@ -132,7 +139,7 @@ fn read_step(
     if read.offset > next {
         return answer(ReadOutcome::PastEnd, next);
     }
-    if pages.live_or_next(read.offset) == next {
+    if allowance == 0 || pages.live_or_next(read.offset) == next {
         return if waits {
             ReadStep::Wait(read)
         } else {
@@ -147,7 +154,7 @@ fn read_step(
         pages,
         from: read.offset,
         end: next,
-        messages_max: read.messages_max,
+        messages_max: allowance.min(read.messages_max.into()) as u32,
         bytes_max: read.bytes_max.min(ration),
         tags: read.tags.as_deref(),
     };

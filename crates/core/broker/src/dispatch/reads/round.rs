@@ -9,6 +9,7 @@ use super::read_step::{self, ReadStep};
 use super::{ReadContext, ReadTask, Reads};
 use crate::command_batch::{KeySearch, PartitionRead};
 use crate::dispatch::Dispatch;
+use crate::dispatch::brakes::{GroupBrakes, UNLIMITED};
 use crate::dispatch::delivery_step::DELIVERED_BYTES_MAX;
 use crate::dispatch::leads::FloodLeads;
 use crate::dispatch::pending_loads::PendingLoads;
@@ -18,6 +19,7 @@ use crate::event::{CommandAnswer, Effects, Event, Load, Records};
 use crate::id::{Millis, SessionId, Token};
 use crate::refusal::Refusal;
 use crate::shard_state::{EntryLookup, ShardState};
+use crate::topology::Topology;
 
 /// A larger answer is always held first.
 const SMALL_BYTES_MAX: u64 = 512 << 10;
@@ -39,6 +41,8 @@ pub(in crate::dispatch) struct ServedReads {
 struct ReadRound<'a> {
     context: ReadContext<'a>,
     gate: AnswerGate<'a>,
+    topology: &'a Topology,
+    brakes: &'a mut GroupBrakes,
     pending_loads: &'a mut PendingLoads,
     leads: &'a mut FloodLeads,
     effects: &'a mut Effects,
@@ -68,10 +72,14 @@ impl Dispatch {
     pub(in crate::dispatch) fn serve_reads(
         &mut self,
         shard_state: &ShardState,
+        topology: &Topology,
         now: Millis,
         records: &dyn Records,
         effects: &mut Effects,
     ) -> ServedReads {
+        if self.group_brakes.has_waiting() {
+            self.wake_groups(topology, now);
+        }
         let mut round = ReadRound {
             context: ReadContext {
                 shard_state,
@@ -83,6 +91,8 @@ impl Dispatch {
                 rations: &mut self.rations,
                 sessions: &self.sessions,
             },
+            topology,
+            brakes: &mut self.group_brakes,
             pending_loads: &mut self.pending_loads,
             leads: &mut self.leads,
             effects,
@@ -172,7 +182,15 @@ impl Reads {
             result,
         };
         let ration = round.gate.rations.limit(session, u32::MAX);
-        let event = match task.step(context, session, ration) {
+        let reader = match &task {
+            ReadTask::Read(read) => read.group.map(|group| (read.partition.address, group)),
+            _ => None,
+        };
+        let allowance = reader.map_or(UNLIMITED, |reader| {
+            round.brakes.allowance(reader, round.topology, context.now)
+        });
+        let braked = reader.filter(|_| allowance != UNLIMITED);
+        let event = match task.step(context, session, ration, allowance) {
             ReadStep::Load(load, task) => {
                 return self.load((session, token), (load, task), origin, round);
             }
@@ -189,8 +207,14 @@ impl Reads {
                     return Some((ReadTask::Read(read), ReadDelay::Receiver));
                 }
                 round.served.bytes += bytes;
-                round.served.is_behind |= result.next < result.bounds.next;
-                (round.leads).read(read.partition, result.next, result.bounds.next);
+                if let Some(reader) = braked {
+                    round
+                        .brakes
+                        .use_allowance(reader, result.messages.len(), context.now);
+                } else {
+                    round.served.is_behind |= result.next < result.bounds.next;
+                    (round.leads).read(read.partition, result.next, result.bounds.next);
+                }
                 read_event(result)
             }
             ReadStep::Message(message, bytes) if !round.has_room(origin, bytes) => {
@@ -200,6 +224,8 @@ impl Reads {
                 round.served.bytes += bytes;
                 done(Ok(CommandAnswer::Message(message)))
             }
+            // Publishers do not wait for a group that is held back.
+            ReadStep::Read(_, result) if braked.is_some() => read_event(result),
             ReadStep::Read(partition, result) => {
                 round.leads.read(partition, result.next, result.bounds.next);
                 read_event(result)

@@ -75,6 +75,8 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             dead_letter_strategy: Some(DeadLetterStrategy::AtLeastOnce),
             ack_timeout_ms: Some(7),
             removal: None,
+            delivery_rate: None,
+            dispatch_start: None,
         },
         arguments: [255].into(),
         ..queue("q")
@@ -114,6 +116,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             history_ms: None,
             history_bytes_max: None,
             group_by: None,
+            delivery_rate: None,
             message_ttl_ms: Some(1),
             idle_ms: Some(2),
             messages_max: Some(3),

@@ -135,6 +135,7 @@ impl CompactionHarness {
         let (mut offset, mut pulled) = (Position(0), Vec::new());
         loop {
             let read = PartitionRead {
+                group: None,
                 partition,
                 offset,
                 messages_max: 32,

@@ -244,6 +244,7 @@ impl SimNode {
     fn read(&mut self, partition: PartitionId, mut offset: Position) -> Vec<u64> {
         loop {
             let read = PartitionRead {
+                group: None,
                 partition,
                 offset,
                 messages_max: 1000,

@@ -1,7 +1,9 @@
 //! What operators call changes and their objects.
 
 use broker::event::{ReportedAction, ReportedChange};
-use broker::topology::{BindingTargetName, ComponentChange, Topology, TopologyChange, UserSpec};
+use broker::topology::{
+    BindingTargetName, ComponentChange, PauseTarget, Topology, TopologyChange, UserSpec,
+};
 use declarations::predeclared::GENERATED_PREFIX;
 use declarations::rocketmq::acl_entry::entry_line;
 use gateway::bridges::PAUSED_NETWORKS;
@@ -58,6 +60,12 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         TopologyChange::DeleteGroup { name }
         | TopologyChange::RetireGroup { name }
         | TopologyChange::DeleteGroupAt { name, .. } => named(ChangeKind::DeleteGroup.name(), name),
+        TopologyChange::SetPaused { target, is_paused } => match (target, is_paused) {
+            (PauseTarget::Queue(name), true) => named("pause queue", name),
+            (PauseTarget::Queue(name), false) => named("resume queue", name),
+            (PauseTarget::Group(name), true) => named("pause group", name),
+            (PauseTarget::Group(name), false) => named("resume group", name),
+        },
         TopologyChange::SetUser(spec) => AuditedAction {
             value: changed_fields(spec, reported.replaced_user.as_deref()),
             ..named(ChangeKind::SetUser.name(), &spec.name)

@@ -202,6 +202,7 @@ impl MirrorSource {
             return self.unprobed.push(number);
         };
         let read = PartitionRead {
+            group: None,
             partition: queue.partition,
             offset: Position(offset),
             messages_max: 1,
