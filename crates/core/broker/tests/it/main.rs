@@ -5,6 +5,7 @@ mod allocator;
 mod annotations;
 mod backlogs;
 mod bookmark;
+mod brakes;
 mod branches;
 mod cold_queues;
 mod commits;

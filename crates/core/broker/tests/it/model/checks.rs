@@ -234,6 +234,7 @@ impl BrokerModel {
             .expect("a number");
         let (session, queue) = self.consumers[&delivery.consumer];
         assert_eq!(session, delivery.session);
+        assert!(!self.paused[queue], "seed {seed}: {number} passed a pause");
         let message = self
             .messages
             .get_mut(&(queue, number))

@@ -13,7 +13,7 @@ use broker::command_batch::{
 };
 use broker::id::{ConsumerId, Millis, NamespaceId, Position, QueueId, SessionId, Token};
 use broker::record::{Envelope, Language};
-use broker::topology::{Overflow, QueueOptions, ReturnOptions, TopologyChange};
+use broker::topology::{Overflow, PauseTarget, QueueOptions, ReturnOptions, TopologyChange};
 use support::Rng;
 
 use super::test_node::{SyncMode, TestNode, queue};
@@ -87,6 +87,8 @@ struct BrokerModel {
     freshest: BTreeMap<(usize, u8), u64>,
     /// The messages that a consumer has acknowledged or rejected, durably or not.
     ever_settled: BTreeSet<ModelKey>,
+    /// Whether each queue is paused durably.
+    paused: [bool; QUEUES.len()],
 }
 
 /// The number of messages or the total size of their bodies is limited.
@@ -173,6 +175,7 @@ impl BrokerModel {
             next_consumer: 1,
             freshest: BTreeMap::new(),
             ever_settled: BTreeSet::new(),
+            paused: [false; QUEUES.len()],
         }
     }
 
@@ -182,6 +185,7 @@ impl BrokerModel {
             30..36 => self.transaction(),
             36..46 => self.attach(),
             46..50 if history::keeps_history(self.seed) => self.start_replay(),
+            68..72 if self.seed % 13 < 4 => self.toggle_pause(),
             46..72 => self.settle(),
             72..77 => self.barrier(),
             77..87 => {
@@ -316,6 +320,21 @@ impl BrokerModel {
             options,
         });
         self.consumers.insert(consumer, (session, queue));
+    }
+
+    fn toggle_pause(&mut self) {
+        let queue = self.rng.below(QUEUES.len() as u64) as usize;
+        let is_paused = !std::mem::take(&mut self.paused[queue]);
+        let target = PauseTarget::Queue(QUEUES[queue].into());
+        let change = TopologyChange::SetPaused { target, is_paused };
+        self.world.ask(SessionId(98), |token| {
+            Command::change(token, NamespaceId::DEFAULT, change)
+        });
+        self.world.run();
+        self.world.sync();
+        self.world.run();
+        self.check_events();
+        self.paused[queue] = is_paused;
     }
 
     fn credit(&mut self) {
