@@ -111,7 +111,10 @@ tests:
     input_series:
       - series: 'rabbitmq_alarms_memory_used_watermark{instance="a"}'
         values: "0x10 1x50"
+      # Retries go on all the time.
       - series: 'troika_queue_messages_dead_lettered_total{instance="a"}'
+        values: "5+10x60"
+      - series: 'troika_queue_dead_letters_final_total{instance="a"}'
         values: "5x20 6x40"
       - series: 'rabbitmq_disk_space_available_bytes{instance="a"}'
         values: "100000-100x120"
@@ -143,6 +146,28 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "The disk of a will be full in about four hours"
+
+  - name: a message that waits, and a group that keeps up
+    interval: 1m
+    input_series:
+      - series: 'troika_longest_wait_seconds{instance="a", kind="queue"}'
+        values: "0+60x29 0x30"
+      - series: 'troika_longest_wait_seconds{instance="a", kind="group"}'
+        values: "30x60"
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TroikaMessagesWait
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: TroikaMessagesWait
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: queue}
+            exp_annotations:
+              summary: "A message has waited in a queue of a for 20m 0s"
+              description: "`troika list queues --sort=-oldest_age_seconds` shows where."
+      - eval_time: 31m
+        alertname: TroikaMessagesWait
+        exp_alerts: []
 
   - name: backups that stop, go on, and never begin
     interval: 5m

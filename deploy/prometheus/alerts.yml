@@ -95,8 +95,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
 
+      # The metric leaves out streams, retry queues, queues of dead letters and offline MQTT sessions.
+      - alert: TroikaMessagesWait
+        expr: troika_longest_wait_seconds > 15 * 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message has waited in a {{ $labels.kind }} of {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          description: "`troika list {{ $labels.kind }}s --sort=-oldest_age_seconds` shows where."
+
+      # A message on its way into a retry queue, or back from one, does not count.
       - alert: TroikaDeadLetters
-        expr: increase(troika_queue_messages_dead_lettered_total[5m]) > 0
+        expr: increase(troika_queue_dead_letters_final_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Queues of {{ $labels.instance }} send messages to their dead-letter exchanges"

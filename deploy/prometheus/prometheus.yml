@@ -17,11 +17,11 @@ scrape_configs:
     #   username: prometheus
     #   password_file: /etc/prometheus/troika-password
 
-  # Lengths and consumers of each queue. With many thousand queues, select some: queue: ["^orders"]
+  # Lengths, consumers and ages of each queue. With many thousand queues, select some: queue: ["^orders"]
   - job_name: troika-queues
     metrics_path: /metrics/detailed
     params:
-      family: [queue_coarse_metrics, queue_consumer_count]
+      family: [queue_coarse_metrics, queue_consumer_count, age_metrics]
     static_configs:
       - targets: ["127.0.0.1:15692"]
     # basic_auth:

@@ -14,7 +14,7 @@ from timeouts import ANSWER_S
 
 DEPLOY = Path(__file__).parents[3] / "deploy"
 # Panels that show only what happens seldom.
-MAY_BE_EMPTY = {"Queues that wait for a consumer", "Consumer groups behind", "RocketMQ topics"}
+MAY_BE_EMPTY = {"Queues that wait for a consumer", "Consumer groups behind", "RocketMQ topics", "Oldest messages of groups"}
 
 
 def free_port():
@@ -150,9 +150,11 @@ def rules(s, prometheus):
 
 def dashboard(s, prometheus):
     panels = json.loads((DEPLOY / "grafana/troika.json").read_text())["panels"]
+    identity = prometheus.query(f'rabbitmq_identity_info{{instance="{prometheus.server}"}}')[0]["metric"]
     for panel in panels:
         for target in panel.get("targets", []):
             expression = target["expr"].replace("$instance", prometheus.server).replace("$__rate_interval", "10s")
+            expression = expression.replace("$cluster", identity["rabbitmq_cluster_permanent_id"])
             if panel["title"] in MAY_BE_EMPTY:
                 prometheus.query(expression)
             else:

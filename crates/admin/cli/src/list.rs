@@ -97,7 +97,7 @@ const KINDS: [ListKind; 26] = [
         objects: ListedObjects::Queues,
         columns: &fields!(QueueRow:
             name, ready, unacknowledged, consumers, published, delivered, acknowledged,
-            dead_lettered, durable, paused,
+            dead_lettered, durable, paused, oldest_age_seconds,
         ),
     },
     ListKind {
@@ -118,7 +118,7 @@ const KINDS: [ListKind; 26] = [
     ListKind {
         name: "groups",
         objects: ListedObjects::Groups,
-        columns: &fields!(GroupRow: name, members, lag, topics, paused),
+        columns: &fields!(GroupRow: name, members, lag, topics, paused, oldest_age_seconds),
     },
     ListKind {
         name: "connections",

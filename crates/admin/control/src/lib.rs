@@ -9,6 +9,7 @@
 //! - [`lists`] and [`rows`]: lists with filter, sort and page, made of many small queries.
 //! - `status`: for `troika status`. `details`: one object with its parts.
 //! - [`messages`]: shows, finds, explains, moves and deletes messages. `diagnosis`: what is wrong.
+//! - [`ages`]: how long the oldest message of a queue or group has waited.
 //! - `change_request`: passes each change to its module.
 //! - `changes`: changes of queues and connections. `addresses`, `bindings`, `policies`, `parameters`,
 //!   `users`, `groups`, `group_offsets` and `definitions` have those of their objects, `runtime` those
@@ -37,6 +38,7 @@
 pub(crate) mod access_lists;
 mod addresses;
 mod affiliation;
+pub mod ages;
 pub mod amqp_session;
 mod audit;
 mod author;

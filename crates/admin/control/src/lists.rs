@@ -3,9 +3,10 @@
 //! Names come from a snapshot of the topology. Numbers are asked for in slices, only for the rows that
 //! a [`page`](super::page) needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use api::answer::GroupRow;
 use api::missing::ObjectKind;
 use api::request::{ListRequest, ListedObjects};
 use broker::counters::{CursorReport, PartitionReport};
@@ -23,7 +24,7 @@ use super::{access_lists, parameters, rows, settings, transactions};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
 use crate::mqtt::{retained, sessions};
-use crate::{rabbitmq, streams};
+use crate::{ages, rabbitmq, streams};
 
 /// The names of a virtual host.
 pub fn scope<'t>(topology: &'t Topology, vhost: &str) -> Result<TopologyScope<'t>, ControlError> {
@@ -106,11 +107,12 @@ fn queues(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError>
         &queues,
         |it| it.spec.arguments.len(),
         |slice| {
-            let ids = slice.iter().map(|queue| queue.id).collect();
+            let ids = Vec::from_iter(slice.iter().map(|queue| queue.id));
+            let ages = ages::of_queues(handle, &ids)?;
             let reports = queries::queue_reports(handle, ids)?;
-            let rows = slice.iter().zip(reports);
+            let rows = slice.iter().zip(reports).zip(ages);
             Ok(rows
-                .map(|(queue, report)| Some(rows::queue(queue, report?)))
+                .map(|((queue, report), age)| Some(rows::queue(queue, report?, age)))
                 .collect())
         },
     )
@@ -232,7 +234,8 @@ pub(super) fn stored_groups<'t>(
 fn groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
     let topology = handle.topology()?;
     let mut lags: BTreeMap<ConsumerGroupId, u64> = BTreeMap::new();
-    for cursor in cursors(handle)? {
+    let mut cursors = cursors(handle)?;
+    for cursor in &cursors {
         *lags.entry(cursor.group).or_default() += cursor.lag;
     }
     let scope = requested_scope(page.request, &topology)?;
@@ -245,10 +248,21 @@ fn groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError>
         groups.entry(&group.name).or_default().1 = Some(group);
     }
     groups.retain(|name, _| page.matches(&[name]));
+    let listed = groups.keys().filter_map(|name| Some(scope.group(name)?.id));
+    let listed = BTreeSet::from_iter(listed);
+    cursors.retain(|it| listed.contains(&it.group));
+    let mut ages = BTreeMap::new();
+    for ((group, _), age) in ages::of_groups(handle, &cursors)? {
+        let oldest = ages.entry(group).or_insert(age);
+        *oldest = age.max(*oldest);
+    }
     let groups: Vec<_> = groups.into_iter().collect();
     page.emit(&groups, |(name, (lag, group))| {
         let stored = scope.group(name).map(|stored| &stored.spec);
-        rows::group(name, *lag, stored, *group)
+        GroupRow {
+            oldest_age_seconds: scope.group(name).and_then(|it| ages.get(&it.id).copied()),
+            ..rows::group(name, *lag, stored, *group)
+        }
     })
 }
 

@@ -21,11 +21,12 @@ use gateway::report::{
 };
 
 use super::queries::ConnectionDetails;
+use crate::ages::QueueAge;
 use crate::messages::history::absence;
 use crate::rabbitmq::objects::connection_name;
 use crate::rabbitmq::{limits, users};
 
-pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
+pub(super) fn queue(queue: &Queue, report: QueueReport, age: Option<QueueAge>) -> QueueRow {
     let QueueReport {
         status, counters, ..
     } = report;
@@ -77,6 +78,7 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
         history_bytes: report.history.map(|size| size.bytes),
         history_absent: absence(spec).filter(|_| options.has_history()),
         ready: status.ready,
+        oldest_age_seconds: age.map(|it| it.seconds),
         unacknowledged: status.unsettled,
         delayed: status.delayed,
         waiting_dead_letters: status.undelivered,
@@ -217,6 +219,7 @@ pub(super) fn group(
         lag,
         retries: stored.map(group_retries),
         paused: stored.is_some_and(|spec| spec.is_paused),
+        oldest_age_seconds: None,
     }
 }
 

@@ -25,10 +25,12 @@ pub(super) fn of_topic(
     let ids = Vec::from_iter(rows.keys().copied());
     for slice in ids.chunks(SLICE_MAX) {
         let reports = queries::queue_reports(handle, slice.to_vec())?;
-        for (id, report) in slice.iter().zip(reports) {
+        let ages = crate::ages::of_queues(handle, slice)?;
+        for ((id, report), age) in slice.iter().zip(reports).zip(ages) {
             if let (Some(row), Some(report)) = (rows.get_mut(id), report) {
                 row.consumers = report.status.consumers as usize;
                 row.ready = report.status.ready;
+                row.oldest_age_seconds = age.map(|it| it.seconds);
                 row.unacknowledged = report.status.unsettled;
             }
         }

@@ -126,7 +126,9 @@ fn rows(
         ListedDestination::Queue { queue, .. } => Some(queue.id),
         _ => None,
     });
-    let mut reports = queries::queue_reports(&request.handle, queues.collect())?.into_iter();
+    let queues = Vec::from_iter(queues);
+    let mut ages = control::ages::of_queues(&request.handle, &queues)?.into_iter();
+    let mut reports = queries::queue_reports(&request.handle, queues)?.into_iter();
     let exchanges = slice.iter().filter_map(|one| match one {
         ListedDestination::Exchange { exchange, .. } => Some(&***exchange),
         _ => None,
@@ -134,8 +136,11 @@ fn rows(
     let mut exchange_rows = exchanges::rows(request, exchanges.collect(), None)?.into_iter();
     let row = |one: &&ListedDestination<'_>| match one {
         ListedDestination::Queue { vhost, queue } => {
-            let report = reports.next().flatten()?;
-            Some(queue_row(request, vhost, queue, report.status))
+            let (age, report) = (ages.next().flatten(), reports.next().flatten()?);
+            Some(DestinationRow {
+                oldest_age_seconds: age.map(|it| it.seconds),
+                ..queue_row(request, vhost, queue, report.status)
+            })
         }
         ListedDestination::Exchange { vhost, exchange } => {
             let row = exchange_rows.next()?;
@@ -220,6 +225,7 @@ fn group_row(request: &ApiRequest, flows: &FlowSummary, group: GroupRow) -> Dest
         consumers: Some(group.members),
         lag: group.lag,
         paused: Some(group.paused),
+        oldest_age_seconds: group.oldest_age_seconds,
         topics: Some(group.topics),
         ..named("group", &group.vhost.unwrap_or_default(), &group.name)
     }

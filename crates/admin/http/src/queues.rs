@@ -7,7 +7,7 @@ use api::rabbitmq::{RabbitQueue, RabbitQueueDetails};
 use api::schema::RowList;
 use api::{field, fields};
 use broker::command_batch::DeleteCondition;
-use broker::topology::Queue;
+use broker::topology::{Queue, QueueType};
 use control::object_change::ObjectChange;
 use control::queries;
 use control::rabbitmq::lists::queue_rows;
@@ -126,7 +126,11 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
     let queue = find(request)?;
     let samples = RequestedSamples::of(request)?;
     let row = rows(request, vec![queue], Some(&samples))?.remove(0);
-    let row = row.ok_or_else(ApiError::no_object)?;
+    let mut row = row.ok_or_else(ApiError::no_object)?;
+    if queue.spec.queue_type == QueueType::Classic {
+        // RabbitMQ has `null` only here, and not in lists.
+        row.head_message_timestamp.get_or_insert(None);
+    }
     let consumers = connections::consumers_of(request, queue)?;
     let exclusive = consumers.iter().find(|one| one.exclusive);
     let details = RabbitQueueDetails {

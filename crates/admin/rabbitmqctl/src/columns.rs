@@ -71,7 +71,7 @@ pub(super) static LISTS: [List; 12] = [
             operator_policy, consumers, consumer_capacity, consumer_utilisation, memory, messages,
             messages_ready, messages_unacknowledged, messages_persistent, message_bytes,
             message_bytes_ready, message_bytes_unacknowledged, message_bytes_persistent,
-            slave_pids, synchronised_slave_pids,
+            slave_pids, synchronised_slave_pids, head_message_timestamp,
         ),
         derived: &[
             ("arguments", Arguments(field!(RabbitQueue, typed_arguments))),
@@ -86,8 +86,7 @@ pub(super) static LISTS: [List; 12] = [
             ("online", Nodes(field!(RabbitQueue, online))),
         ],
         empty: "disk_reads disk_writes exclusive_consumer_pid exclusive_consumer_tag \
-                head_message_timestamp message_bytes_ram messages_ram messages_ready_ram \
-                messages_unacknowledged_ram",
+                message_bytes_ram messages_ram messages_ready_ram messages_unacknowledged_ram",
     },
     List {
         verb: "list_exchanges",

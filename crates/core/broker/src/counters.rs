@@ -95,6 +95,8 @@ pub struct QueueCounters {
     /// Messages that were sent to the dead-letter address. They also count as rejected, expired or
     /// dropped, except new messages that the full queue refused.
     pub dead_lettered: u64,
+    /// Those of `dead_lettered` that went into a retry queue, or back from one.
+    pub retried: u64,
     /// Dead letters that were lost instead, because their address led to no queue that accepted them.
     pub dead_letters_lost: u64,
     /// Messages that have left the history early, because a disk was filling.
@@ -155,6 +157,17 @@ pub struct QueueReport {
     pub redelivery_loop: Option<RedeliveryLoop>,
     /// `None` if the queue keeps no history.
     pub history: Option<crate::queue_history::HistorySize>,
+}
+
+/// Where the oldest messages of a queue are. Their records have their times.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct QueueHeads {
+    /// The first message of the highest priority, even if a consumer holds it.
+    pub first: Option<Position>,
+    /// The first ready message of each priority, from the highest one on.
+    pub ready: Vec<Position>,
+    /// When the first waiting hand-off arrived. It is older than all stored messages, so the other fields are empty.
+    pub handed_off: Option<Millis>,
 }
 
 /// The deliveries of a queue that have been unsettled for the longest time.
@@ -329,6 +342,7 @@ impl QueueCounters {
         self.expired += more.expired;
         self.dropped += more.dropped;
         self.dead_lettered += more.dead_lettered;
+        self.retried += more.retried;
         self.dead_letters_lost += more.dead_letters_lost;
         self.history_shed += more.history_shed;
     }

@@ -13,6 +13,7 @@
 //! Deliveries to a session pause while its thread has too many unread records.
 
 mod cluster;
+pub mod known_heads;
 mod limits;
 pub mod local_client;
 mod role;
@@ -25,6 +26,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use mio::Waker;
 
@@ -40,6 +42,7 @@ use crate::mailbox::local_client::LocalClient;
 use crate::nodes::affiliation::NodeTransition;
 use crate::reactor::{PortClosures, ServerEventLoop};
 use crate::system::alarm::ResourceMonitor;
+use known_heads::KnownHeads;
 use role::{LeadClaim, SharedRole};
 use workers::AnswerCompletion;
 
@@ -108,6 +111,7 @@ pub struct ControlHandle {
     waker: Arc<Waker>,
     node: Arc<NodeIdentity>,
     rewriting: Arc<Mutex<()>>,
+    known_heads: Arc<Mutex<KnownHeads>>,
     author: Option<Arc<ControlAuthor>>,
 }
 
@@ -163,6 +167,7 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         waker: Arc::clone(&waker),
         node,
         rewriting: Arc::default(),
+        known_heads: Arc::default(),
         author: None,
     };
     let mailbox = ControlMailbox {
@@ -282,6 +287,14 @@ impl ControlHandle {
         self.rewriting
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The messages that were read in this lead. Ask no query while it is locked.
+    pub fn known_heads(&self) -> Result<MutexGuard<'_, KnownHeads>, LoopEnded> {
+        let known = self.known_heads.lock();
+        let mut known = known.unwrap_or_else(PoisonError::into_inner);
+        known.sweep(self.lead()?, Instant::now());
+        Ok(known)
     }
 
     fn await_answer<T: Send + 'static>(

@@ -305,7 +305,7 @@ fn the_dashboard_and_the_alerts_use_names_that_exist() {
     let dir = tempfile::tempdir().unwrap();
     let (_server, api, metrics) = start(dir.path());
     publish(api);
-    let families = "family=queue_coarse_metrics&family=queue_consumer_count";
+    let families = "family=queue_coarse_metrics&family=queue_consumer_count&family=age_metrics";
     let pages = [
         "/metrics",
         &format!("/metrics/detailed?{families}"),

@@ -33,6 +33,8 @@ ERLANG = {
     "garbage_collection", "reductions", "reductions_details", "user_who_performed_action", "memory", "storage_version",
     "cached_segments", "pending_raft_commands", "send_cnt", "recv_cnt", "send_pend", "metrics_gc_queue_length",
 }
+# What only Troika has, and only while messages wait.
+OWN = {"oldest_age_seconds"}
 ERLANG_GROUPS = ("context_switches", "gc_", "io_", "mnesia_", "msg_store_", "queue_index_")
 
 
@@ -48,7 +50,7 @@ def fields(value, prefix=""):
     if not isinstance(value, dict):
         return [kind(value)]
     lines = []
-    for name in sorted(set(value) - ERLANG):
+    for name in sorted(set(value) - ERLANG - OWN):
         inner = value[name]
         if name.startswith(ERLANG_GROUPS):
             continue

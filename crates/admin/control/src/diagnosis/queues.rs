@@ -112,13 +112,20 @@ pub(super) fn find(
     notable.truncate(FINDINGS_MAX);
     let ids: Vec<QueueId> = notable.iter().map(|one| one.queue.id).collect();
     let first = first_messages(handle, &ids)?;
+    let ages = crate::ages::of_queues(handle, &ids)?;
     let mut findings = Vec::new();
-    for one in notable {
+    for (one, age) in notable.into_iter().zip(ages) {
         let looping = match one.trouble {
             Trouble::Loop(it) => Some(it.message),
             _ => None,
         };
-        let mut found = finding(topology, first.get(&one.queue.id), one);
+        let first = first.get(&one.queue.id);
+        // Dead letters that wait for their targets are not ready.
+        let oldest_ms = match one.trouble {
+            Trouble::Undelivered => first.map(|it| it.received_ms),
+            _ => age.map(|it| it.message.received.0),
+        };
+        let mut found = finding(topology, first, oldest_ms, one);
         if let Some(LoopingMessage::Requeued(position, message)) = looping {
             contents::name_message(handle, (position, message), &mut found.row)?;
         }
@@ -251,10 +258,11 @@ fn backlog(report: &QueueReport, hang_since: Option<Millis>) -> Option<Trouble> 
     }
 }
 
-/// The first message shows whether the queue has dead letters, and for how long messages wait.
+/// The first message shows whether the queue has dead letters.
 fn finding(
     topology: &Topology,
     first: Option<&FirstMessage>,
+    oldest_ms: Option<u64>,
     notable: NotableQueue<'_>,
 ) -> RankedFinding {
     let NotableQueue {
@@ -353,13 +361,12 @@ fn finding(
             None,
         ),
     };
-    let oldest = first.filter(|_| since.is_none());
     let row = Finding {
         vhost: Some(topology.namespace_name(queue.spec.namespace).to_owned()),
         queue: Some(queue.spec.name.to_string()),
         messages: Some(messages),
         since_ms: Some(since.map(|since| since.0)),
-        oldest_ms: Some(oldest.map(|first| first.received_ms)),
+        oldest_ms: Some(oldest_ms.filter(|_| since.is_none())),
         selectors,
         times,
         ..Finding::new(code, format!("queue {} {text}", queue.spec.name))

@@ -4,7 +4,7 @@
 //! only while it has none, and for fewer if they are large. If many large ones follow small ones,
 //! the broker delivers them in several steps, and the mailbox pauses while they are not read.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use broker::command_batch::{
@@ -25,7 +25,7 @@ const FIRST_MESSAGE_WAIT: Duration = Duration::from_secs(3);
 const MESSAGES_MAX: u32 = 64;
 const BYTES_MAX: u32 = 256 << 10;
 /// Queues of which the first messages are read at the same time.
-const BROWSERS_MAX: usize = 64;
+pub(crate) const BROWSERS_MAX: usize = 64;
 
 /// Where messages are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,7 +129,8 @@ impl QueueBrowser {
         queue: QueueId,
         start: Position,
     ) -> Result<QueueBrowser, ControlError> {
-        let consumers = attach_browsers(handle, session.id(), vec![queue], Credit::Set(0), start)?;
+        let (starts, credit) = (vec![(queue, start)], Credit::Set(0));
+        let consumers = attach_browsers(handle, session.id(), starts, credit, Exclusivity::Shared)?;
         if let Event::Done { result, .. } = session.next_event()?.event {
             result?;
         }
@@ -266,43 +267,53 @@ pub(super) fn read_first_messages(
     mut look: impl FnMut(QueueId, BrowsedMessage),
 ) -> Result<(), LoopEnded> {
     for queues in queues.chunks(BROWSERS_MAX) {
-        let session = open_reader(handle)?;
-        let consumers = attach_browsers(
-            handle,
-            session.id(),
-            queues.to_vec(),
-            Credit::Set(1),
-            Position(0),
-        )?;
-        let mut waiting: BTreeSet<ConsumerId> = consumers.iter().copied().collect();
-        while !waiting.is_empty() {
-            // A diagnosis must come even if a message cannot be read.
-            let Some(InternalEvent {
-                event, mut records, ..
-            }) = session.next_event_within(FIRST_MESSAGE_WAIT)?
-            else {
-                return Ok(());
-            };
-            match event {
-                Event::Deliver(delivery) => {
-                    waiting.remove(&delivery.consumer);
-                    let record = records.pop().unwrap_or_default();
-                    look(delivery.queue, BrowsedMessage::new(&delivery, record));
-                }
-                Event::BrowseEnded { consumer, .. } | Event::Cancelled { consumer, .. } => {
-                    waiting.remove(&consumer);
-                }
-                Event::Done { token, result, .. } => {
-                    if result.is_err() {
-                        waiting.remove(&consumers[token.0 as usize]);
-                    }
-                }
-                Event::Annotated { .. } => {}
-                other => unreachable!("{other:?} is no event of a browser"),
-            }
+        let starts = queues.iter().map(|queue| (*queue, Position(0))).collect();
+        // A diagnosis must come even if a message cannot be read.
+        if !read_each(handle, starts, &mut |at, message| look(queues[at], message))? {
+            break;
         }
     }
     Ok(())
+}
+
+/// Calls `look` with the first message from each of at most [`BROWSERS_MAX`] positions on, and with the place of
+/// that position in the list. It also reads exclusive queues. Returns false if a read got no answer in time.
+pub(crate) fn read_each(
+    handle: &ControlHandle,
+    starts: Vec<(QueueId, Position)>,
+    look: &mut dyn FnMut(usize, BrowsedMessage),
+) -> Result<bool, LoopEnded> {
+    let session = open_reader(handle)?;
+    let (credit, exclusivity) = (Credit::Set(1), Exclusivity::Independent);
+    let consumers = attach_browsers(handle, session.id(), starts, credit, exclusivity)?;
+    let mut waiting: BTreeMap<ConsumerId, usize> = consumers.iter().copied().zip(0..).collect();
+    while !waiting.is_empty() {
+        let Some(InternalEvent {
+            event, mut records, ..
+        }) = session.next_event_within(FIRST_MESSAGE_WAIT)?
+        else {
+            return Ok(false);
+        };
+        match event {
+            Event::Deliver(delivery) => {
+                if let Some(at) = waiting.remove(&delivery.consumer) {
+                    let record = records.pop().unwrap_or_default();
+                    look(at, BrowsedMessage::new(&delivery, record));
+                }
+            }
+            Event::BrowseEnded { consumer, .. } | Event::Cancelled { consumer, .. } => {
+                waiting.remove(&consumer);
+            }
+            Event::Done { token, result, .. } => {
+                if result.is_err() {
+                    waiting.remove(&consumers[token.0 as usize]);
+                }
+            }
+            Event::Annotated { .. } => {}
+            other => unreachable!("{other:?} is no event of a browser"),
+        }
+    }
+    Ok(true)
 }
 
 fn next_read(session: &ControlSession) -> Result<InternalEvent, ControlError> {
@@ -324,32 +335,32 @@ pub(crate) fn open_reader(handle: &ControlHandle) -> Result<ControlSession, Loop
 fn attach_browsers(
     handle: &ControlHandle,
     session: SessionId,
-    queues: Vec<QueueId>,
+    starts: Vec<(QueueId, Position)>,
     credit: Credit,
-    start: Position,
+    exclusivity: Exclusivity,
 ) -> Result<Vec<ConsumerId>, LoopEnded> {
     handle.ask(move |view| {
-        let options = ConsumerOptions {
+        let options = |start| ConsumerOptions {
             ack_mode: AckMode::Inspect,
-            exclusivity: Exclusivity::Shared,
+            exclusivity,
             priority: 0,
             filter: None,
             credit,
             ack_timeout_ms: None,
             start: StreamStart::Offset(start),
         };
-        let attach = |(token, queue)| {
+        let attach = |(token, (queue, start))| {
             let consumer = view.event_loop.new_consumer();
             let command = Command::Attach {
                 token: Token(token),
                 consumer,
                 queue,
-                options: options.clone(),
+                options: options(start),
             };
             view.event_loop.commands.push(session, command);
             consumer
         };
-        (0..).zip(queues).map(attach).collect()
+        (0..).zip(starts).map(attach).collect()
     })
 }
 

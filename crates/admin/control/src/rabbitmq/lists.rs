@@ -16,7 +16,7 @@ use crate::lists::{attached_consumers, connections, requested_scope};
 use crate::page::Page;
 use crate::queries::{self, MEASURED_MAX};
 use crate::rows::ends;
-use crate::{access_lists, parameters};
+use crate::{access_lists, ages, parameters};
 
 /// Emits the rows of the page and returns the number of rows on all pages.
 pub(crate) fn list(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError> {
@@ -112,11 +112,15 @@ pub fn queue_rows(
     for slice in ids.chunks(MEASURED_MAX) {
         sizes.extend(queries::queue_sizes(handle, slice.to_vec())?);
     }
+    let times = ages::of_queues(handle, &ids)?.into_iter();
+    let times = times.zip(ages::head_timestamps(handle, &ids)?);
     let reports = queries::queue_reports(handle, ids)?;
-    let found = queues.iter().zip(reports.into_iter().zip(sizes));
+    let found = queues.iter().zip(reports.into_iter().zip(sizes)).zip(times);
     let replicas = ReplicaNames::of(handle)?;
-    let rows = found.map(|(queue, (report, sizes))| {
+    let rows = found.map(|((queue, (report, sizes)), (age, timestamp))| {
         let mut row = objects::queue(queue, &report?, &sizes?, topology, handle.node());
+        row.oldest_age_seconds = age.map(|it| it.seconds);
+        row.head_message_timestamp = timestamp.map(Some);
         if let Some(replicas) = &replicas {
             replicas.add_to_queue(queue, &mut row);
         }

@@ -88,6 +88,8 @@ pub fn queue(
         messages_delayed: is_quorum.then_some(status.delayed),
         messages_dlx: is_quorum.then_some(status.undelivered),
         message_bytes_dlx: is_quorum.then_some(sizes.undelivered_bytes),
+        oldest_age_seconds: None,
+        head_message_timestamp: None,
         consumer_capacity: capacity,
         consumer_utilisation: capacity,
         message_bytes: unless_stream(sizes.body_bytes),

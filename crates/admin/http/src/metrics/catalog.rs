@@ -241,6 +241,11 @@ pub(super) static REMOVALS: &[MetricFamily<QueueReport>] = &[MetricFamily {
             |queue| queue.counters.dead_lettered as f64,
         ),
         counter(
+            "queue_dead_letters_final_total",
+            "Dead letters of a queue, without those that went into a retry queue or back from one",
+            |queue| (queue.counters.dead_lettered - queue.counters.retried) as f64,
+        ),
+        counter(
             "queue_dead_letters_lost_total",
             "Dead letters of a queue that no other queue accepted",
             |queue| queue.counters.dead_letters_lost as f64,

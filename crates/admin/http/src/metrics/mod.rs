@@ -8,18 +8,20 @@
 //! - A port of its own has those of Apache's RocketMQ broker, at every path: [`rocketmq_broker`].
 //! - `/metrics/bridges`: each link of the [`bridges`]. [`mqtt`] and [`streams`] add their totals to `/metrics`.
 //! - [`cluster`] adds those of a member. Only the leader reports queues and clients, so sums over nodes are right.
+//! - [`ages`] has the time for which messages have waited.
 //! - [`reading`] asks the event loop. [`text`] writes the format while it does.
 //!
 //! Invariants:
 //! - The message path has no part in a scrape but small queries, which are limited per turn.
 //! - `/metrics` needs the same memory for any number of queues, exchanges and connections, unless
-//!   `http.metrics_per_object` is set.
+//!   `http.metrics_per_object` is set. Only the times of first messages stay, about 150 bytes for a backlog.
 //!
 //! Caveats: a follower checks a login against its own users, which may be stale: a node without a leader must still
 //! be scraped. The other pages keep the counters of all objects until they are sent, some 200 bytes for
 //! a queue, because the format wants all samples of a metric together.
 
 mod activemq;
+mod ages;
 mod bridges;
 mod catalog;
 mod cluster;

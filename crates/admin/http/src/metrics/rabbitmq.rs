@@ -15,7 +15,6 @@ use declarations::rabbitmq::queue_type::module_name;
 use gateway::frontend::Protocol;
 use server::net::connection_table::TransferredBytes;
 
-use super::bridges;
 use super::catalog::{
     CHANNEL_MESSAGES, CHANNELS, CHURN, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
     QUEUE_CONSUMERS, QUEUES, REMOVALS,
@@ -24,9 +23,9 @@ use super::family::{Labelled, MetricFamily, MetricSums, write_each};
 use super::memory::{MEMORY_PARTS, WHOLE_PROCESS};
 use super::reading::{ConnectionTotals, Scrape};
 use super::selection::MetricSelection;
-use super::streams;
 use super::text::{MetricKind, MetricsText, ScrapeAborted, ScrapeResult};
 use super::totals::{write_health, write_identity, write_totals};
+use super::{ages, bridges, streams};
 
 pub(super) const PREFIX: &str = "rabbitmq_";
 const DETAILED: &str = "rabbitmq_detailed_";
@@ -39,6 +38,7 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let (deleted_queues, closed_connections) = queries::gone_counters(&scrape.node.control.handle)?;
     write_node(PREFIX, &MetricSelection::EVERYTHING, scrape, out)?;
     write_queue_sums(deleted_queues, scrape, out)?;
+    ages::write_longest(scrape, out)?;
     let totals = write_client_sums(&closed_connections, scrape, out)?;
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
@@ -118,6 +118,7 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let all = &MetricSelection::EVERYTHING;
     write_node(PREFIX, all, scrape, out)?;
     write_queues(PREFIX, OWN, all, scrape, out)?;
+    ages::write_longest(scrape, out)?;
     write_exchanges(PREFIX, all, scrape, out)?;
     let mut totals = scrape.client_totals()?;
     let mut connections = Vec::new();
@@ -151,7 +152,12 @@ pub(super) fn detailed_families() -> Vec<&'static str> {
         names(CHANNEL_MESSAGES),
         names(CONNECTION_BYTES),
         names(CONNECTIONS),
-        vec![LOGINS.name, QUEUE_CONSUMERS.name, streams::FAMILY],
+        vec![
+            LOGINS.name,
+            QUEUE_CONSUMERS.name,
+            streams::FAMILY,
+            ages::FAMILY,
+        ],
         of_cluster,
     ]
     .concat()
@@ -246,6 +252,7 @@ fn write_queues(
     scrape: &Scrape<'_>,
     out: &mut MetricsText<'_>,
 ) -> ScrapeResult {
+    ages::write_each((prefix, own_prefix), selection, scrape, out)?;
     let (mut families, removals) = (selection.of(QUEUES), selection.of(REMOVALS));
     let has_consumers = families.iter().any(|family| family.name == "queue_metrics");
     if !has_consumers && selection.has_family(QUEUE_CONSUMERS.name) {

@@ -234,7 +234,7 @@ impl ConnectionTotals {
 }
 
 /// Visits objects in slices, of which only one is in memory.
-fn each_slice<T>(
+pub(super) fn each_slice<T>(
     mut objects: impl Iterator<Item = T>,
     visit: &mut dyn FnMut(Vec<T>) -> Result<(), LoopEnded>,
 ) -> Result<(), LoopEnded> {

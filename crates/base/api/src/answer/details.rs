@@ -60,6 +60,8 @@ pub struct SubscriberRow {
     pub connection_name: Option<String>,
     pub consumers: usize,
     pub ready: u64,
+    /// How long the oldest ready message has waited.
+    pub oldest_age_seconds: Option<u64>,
     pub unacknowledged: u64,
 }
 

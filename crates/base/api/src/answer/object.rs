@@ -63,6 +63,8 @@ pub struct QueueRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history_absent: Option<crate::replay::HistoryAbsence>,
     pub ready: u64,
+    /// How long the oldest ready message has waited. `null` if none waits, and in a stream.
+    pub oldest_age_seconds: Option<u64>,
     pub unacknowledged: u64,
     pub delayed: u64,
     pub waiting_dead_letters: u64,
@@ -159,6 +161,8 @@ pub struct GroupRow {
     pub topics: Vec<String>,
     /// Messages that it has not consumed. Unknown if it has never consumed.
     pub lag: Option<u64>,
+    /// How long the oldest message has waited that it has neither consumed nor taken by POP. `null` if there is none.
+    pub oldest_age_seconds: Option<u64>,
     pub retries: Option<i32>,
     /// An operator holds its deliveries back.
     #[serde(default)]
@@ -255,6 +259,9 @@ pub struct DestinationRow {
     pub partitions: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
+    /// How long the oldest waiting message of a queue, subscription or group has waited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_age_seconds: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<String>>,
     /// Only for queues, streams, subscriptions and groups.

@@ -66,6 +66,13 @@ pub struct RabbitQueue {
     pub messages_dlx: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_bytes_dlx: Option<u64>,
+    /// How long the oldest ready message has waited. RabbitMQ has no such field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_age_seconds: Option<u64>,
+    /// The time that the sender has given to the first message, in seconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("or_null" = true)))]
+    pub head_message_timestamp: Option<Option<u64>>,
     /// From 0 to 1: how often a consumer can take another message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_capacity: Option<f64>,

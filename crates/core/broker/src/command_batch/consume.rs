@@ -23,6 +23,13 @@ pub struct ConsumerOptions {
     pub start: StreamStart,
 }
 
+impl ConsumerOptions {
+    /// Whether it may read the exclusive queue of another session. The broker does so to learn the age of a message.
+    pub(crate) fn ignores_owner(&self) -> bool {
+        self.ack_mode == AckMode::Inspect && self.exclusivity == Exclusivity::Independent
+    }
+}
+
 /// Where a consumer of a stream, or a browser, begins to read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum StreamStart {

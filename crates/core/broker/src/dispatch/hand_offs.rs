@@ -36,7 +36,8 @@ pub(super) struct QueueHandOffs {
     receiver: ReactorId,
     /// The last log entry that may have a message from a worker.
     logged_until: Index,
-    waiting: BTreeMap<Position, HandOffCopy>,
+    /// Each with the time of its arrival.
+    waiting: BTreeMap<Position, (HandOffCopy, Millis)>,
     pub waiting_totals: MessageTotals,
     leased: BTreeMap<Position, LeasedCopy>,
     /// The receiver must be told of these.
@@ -49,6 +50,7 @@ pub(super) struct QueueHandOffs {
 #[derive(Debug)]
 struct LeasedCopy {
     copy: HandOffCopy,
+    arrived: Millis,
     /// Distinguishes deliveries with a deadline.
     lease: u32,
     generation: LeaseGeneration,
@@ -67,15 +69,15 @@ impl QueueHandOffs {
         self.waiting.contains_key(&position) || self.leased.contains_key(&position)
     }
 
-    fn push_waiting(&mut self, copy: HandOffCopy) {
+    fn push_waiting(&mut self, copy: HandOffCopy, arrived: Millis) {
         self.waiting_totals.add(copy.body_bytes);
-        self.waiting.insert(copy.position, copy);
+        self.waiting.insert(copy.position, (copy, arrived));
     }
 
-    fn pop_waiting(&mut self) -> Option<HandOffCopy> {
-        let (_, copy) = self.waiting.pop_first()?;
+    fn pop_waiting(&mut self) -> Option<(HandOffCopy, Millis)> {
+        let (_, (copy, arrived)) = self.waiting.pop_first()?;
         self.waiting_totals.remove(copy.body_bytes);
-        Some(copy)
+        Some((copy, arrived))
     }
 
     pub fn has_lease(&self, position: Position, lease: u32) -> bool {
@@ -96,7 +98,12 @@ impl QueueDispatch {
 
     /// When the first waiting one expires.
     pub fn hand_off_expiry(&self) -> Option<Millis> {
-        self.hand_offs.as_ref()?.waiting.values().next()?.expires
+        self.hand_offs.as_ref()?.waiting.values().next()?.0.expires
+    }
+
+    /// When the first waiting one arrived, or this lead learned of it.
+    pub fn hand_off_arrival(&self) -> Option<Millis> {
+        Some(self.hand_offs.as_ref()?.waiting.values().next()?.1)
     }
 
     fn hand_offs_of(&mut self, owner: SessionId) -> &mut QueueHandOffs {
@@ -116,9 +123,9 @@ impl QueueDispatch {
     }
 
     /// Leases a copy to its holder, or lets it wait.
-    fn place(&mut self, owner: SessionId, copy: HandOffCopy, now: Millis) {
+    fn place(&mut self, owner: SessionId, copy: HandOffCopy, arrived: Millis, now: Millis) {
         let Some(holder) = copy.holder else {
-            return self.hand_offs_of(owner).push_waiting(copy);
+            return self.hand_offs_of(owner).push_waiting(copy, arrived);
         };
         let lease = holder.ack_timeout_ms.map_or(0, |timeout_ms| {
             let deadlines = self.ack_deadlines.get_or_insert_default();
@@ -128,6 +135,7 @@ impl QueueDispatch {
         self.leases.add(generation);
         let leased = LeasedCopy {
             copy,
+            arrived,
             lease,
             generation,
         };
@@ -222,7 +230,7 @@ impl Dispatch {
         );
         (own.bytes, own.is_used) = (own.bytes + bytes, true);
         *self.hand_offs.bytes.entry(own.receiver).or_default() += bytes;
-        queue.place(owner, copy, now);
+        queue.place(owner, copy, now, now);
         self.mark_dirty(copy.queue, shard_state);
     }
 
@@ -312,7 +320,7 @@ impl Dispatch {
         reason: DeathReason,
     ) {
         let own = queue.hand_offs.as_mut().expect("one waits");
-        let copy = own.pop_waiting().expect("one waits");
+        let (copy, _) = own.pop_waiting().expect("one waits");
         own.dropped.push((copy.position, Some(reason)));
         self.hand_offs.release(own, &copy);
         if !known.has_dead_letter() {
@@ -348,7 +356,7 @@ impl Dispatch {
             }
         };
         let own = queue.hand_offs_of(owner);
-        let mut copy = own.pop_waiting().expect("one waits");
+        let (mut copy, arrived) = own.pop_waiting().expect("one waits");
         if mode == AckMode::Auto {
             self.hand_offs.release(own, &copy);
             queue.counters.deliveries.acknowledged += 1;
@@ -357,7 +365,7 @@ impl Dispatch {
                 consumer,
                 ack_timeout_ms,
             });
-            queue.place(owner, copy, now);
+            queue.place(owner, copy, arrived, now);
         }
         if copy.is_redelivered {
             queue.note_redelivery(known, (copy.position, None), now);
@@ -418,6 +426,7 @@ impl Dispatch {
         for position in positions {
             let Some(LeasedCopy {
                 mut copy,
+                arrived,
                 generation,
                 ..
             }) = own.leased.remove(position)
@@ -428,7 +437,7 @@ impl Dispatch {
             if outcome.requeues() {
                 copy.holder = None;
                 copy.is_redelivered |= *outcome != DeliveryOutcome::ReleaseUntouched;
-                own.push_waiting(copy);
+                own.push_waiting(copy, arrived);
                 continue;
             }
             self.hand_offs.release(own, &copy);
@@ -463,7 +472,7 @@ impl Dispatch {
             return 0;
         };
         let purged = own.waiting.len() as u64;
-        while let Some(copy) = own.pop_waiting() {
+        while let Some((copy, _)) = own.pop_waiting() {
             own.dropped.push((copy.position, None));
             self.hand_offs.release(own, &copy);
         }
@@ -483,7 +492,7 @@ impl Dispatch {
             return;
         };
         let leased = own.leased.values().map(|it| &it.copy);
-        for copy in leased.chain(own.waiting.values()) {
+        for copy in leased.chain(own.waiting.values().map(|it| &it.0)) {
             let bytes = u64::from(copy.body_bytes);
             sizes.body_bytes += bytes;
             sizes.unsettled_bytes += bytes * u64::from(copy.holder.is_some());

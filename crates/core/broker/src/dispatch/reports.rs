@@ -1,9 +1,10 @@
 //! The counters of queues, and the reports that contain them.
 
 use std::collections::BTreeSet;
+use std::iter::successors;
 
 use super::{Dispatch, OutstandingState};
-use crate::counters::{MessageState, QueueCounters, QueueReport, TroublePeriod};
+use crate::counters::{MessageState, QueueCounters, QueueHeads, QueueReport, TroublePeriod};
 use crate::drops::DropReason;
 use crate::event::QueueStatus;
 use crate::id::{Millis, Position, QueueId, SessionId};
@@ -44,6 +45,43 @@ impl Dispatch {
             dead_letter_loss: state.and_then(|state| state.dead_letter_loss.as_deref().copied()),
             redelivery_loop: state.and_then(|state| state.redelivery_loop(known)),
             history: shard_state.history_size(queue),
+        })
+    }
+
+    /// `None` for a stream, whose messages wait for nobody. Reads no index entry.
+    pub fn queue_heads(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueHeads> {
+        let known = shard_state.queue(queue).filter(|it| !it.is_stream())?;
+        let state = self.queues.get(&queue);
+        let handed_off = state.and_then(|it| it.hand_off_arrival());
+        if handed_off.is_some() {
+            return Some(QueueHeads {
+                handed_off,
+                ..QueueHeads::default()
+            });
+        }
+        let next_ready = |from: Position| match state {
+            None => known.next_live(from),
+            Some(state) if state.ready(known) == 0 => None,
+            Some(state) => {
+                let fresh = state.next_fresh(known, |at| state.cursor.skip(at.max(from)));
+                state.returned.next(from..).into_iter().chain(fresh).min()
+            }
+        };
+        let ready = successors(next_ready(Position(0)), |it| next_ready(it.band().end()));
+        Some(QueueHeads {
+            first: known.next_live(Position(0)),
+            ready: ready.collect(),
+            handed_off,
+        })
+    }
+
+    /// Whether the queue has a consumer, or has delivered to one in this lead. Single gets do not count, because
+    /// operators look into queues with them.
+    pub fn is_consumed(&self, queue: QueueId) -> bool {
+        self.queues.get(&queue).is_some_and(|state| {
+            let methods = &state.counters.methods;
+            state.consumers.receivers() > 0
+                || state.counters.deliveries.delivered > methods.fetched + methods.fetched_settled
         })
     }
 
@@ -91,6 +129,13 @@ impl Dispatch {
     pub fn dead_lettered(&mut self, queue: QueueId) {
         if let Some(state) = self.queues.get_mut(&queue) {
             state.counters.dead_lettered += 1;
+        }
+    }
+
+    /// The last dead letter of this queue is a retry.
+    pub fn retried(&mut self, queue: QueueId) {
+        if let Some(state) = self.queues.get_mut(&queue) {
+            state.counters.retried += 1;
         }
     }
 

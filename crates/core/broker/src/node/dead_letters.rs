@@ -217,6 +217,9 @@ impl Node {
         let is_stored = !targets.is_empty();
         if is_stored {
             self.shards[from].dispatch.dead_lettered(queue);
+            if self.is_retry(queue, reason, &targets.destinations) {
+                self.shards[from].dispatch.retried(queue);
+            }
             let counters = match queue_type {
                 QueueType::Quorum if must_arrive => &mut self.dead_letters.kept,
                 QueueType::Quorum => &mut self.dead_letters.quorum,

@@ -98,6 +98,7 @@ mod reports;
 mod republisher;
 mod retained;
 mod retention;
+mod retry_queues;
 mod routing;
 mod routing_rules;
 mod salvage;

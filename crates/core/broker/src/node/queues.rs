@@ -262,7 +262,7 @@ impl Node {
     ) -> Result<CommandAnswer, Refusal> {
         let queue = self.planned.queue_by_id(id).ok_or_else(no_queue)?;
         let name = queue.spec.name.clone();
-        if queue.spec.owner.is_some_and(|owner| owner != session) {
+        if queue.spec.owner.is_some_and(|owner| owner != session) && !options.ignores_owner() {
             return Err(Refusal::Locked {
                 name: name.as_ref().into(),
             });

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::Node;
 use super::deduplication::MessageKeys;
 use crate::counters::{
-    CursorReport, DeadLetterCounters, MessageState, PartitionReport, QueueCounters, QueueReport,
-    QueueSizes,
+    CursorReport, DeadLetterCounters, MessageState, PartitionReport, QueueCounters, QueueHeads,
+    QueueReport, QueueSizes,
 };
 use crate::drops::DropCounters;
 use crate::event::{CommandAnswer, QueueStatus};
@@ -25,6 +25,23 @@ impl Node {
         let mut report = shard.dispatch.queue_report(queue, &shard.state)?;
         report.status.awaiting_room = self.waiting_for(queue).messages;
         Some(report)
+    }
+
+    /// `None` for a stream, and if the queue does not exist.
+    pub fn queue_heads(&self, queue: QueueId) -> Option<QueueHeads> {
+        let shard = &self.shards[queue.shard()];
+        shard.dispatch.queue_heads(queue, &shard.state)
+    }
+
+    /// The first message of a partition that a group has neither consumed nor leased.
+    pub fn first_waiting(
+        &self,
+        partition: PartitionId,
+        group: ConsumerGroupId,
+    ) -> Option<Position> {
+        self.shards[ShardId::LOG]
+            .state
+            .first_waiting(partition, group)
     }
 
     /// The status of a queue, with the messages that wait for room in it.

@@ -341,6 +341,18 @@ impl ShardState {
         })
     }
 
+    /// The first message after a group's cursor and leases. `None` also if the group has no cursor.
+    pub fn first_waiting(
+        &self,
+        partition: PartitionId,
+        group: ConsumerGroupId,
+    ) -> Option<Position> {
+        let offset = *self.cursors.get(&(partition, group))?;
+        let leases = self.leases.get(&(partition, group));
+        let pages = &self.partitions.get(&partition)?.pages;
+        pages.next_live(leases.map_or(offset, |it| it.next()))
+    }
+
     /// Like [`ShardState::cursors_after`], without those in named partitions.
     pub fn numbered_cursors_after(
         &self,

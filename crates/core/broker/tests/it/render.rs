@@ -60,6 +60,7 @@ pub fn counters(report: Option<QueueReport>) -> String {
         expired,
         dropped,
         dead_lettered,
+        retried: _,
         dead_letters_lost,
         history_shed,
     } = report.counters;
