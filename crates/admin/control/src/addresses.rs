@@ -10,7 +10,6 @@ use declarations::rocketmq::topic;
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::changes::{change_in, refuse_reserved};
-use super::groups::require_rocketmq;
 use super::lists::{self, scope};
 use crate::error::ControlError;
 use crate::kinds::find_exchange;
@@ -85,7 +84,6 @@ pub(super) fn declare_topic(
     } = declaration;
     let topology = handle.topology()?;
     let scope = scope(&topology, vhost)?;
-    require_rocketmq(handle, vhost, scope)?;
     let declared = topic::declare_topic(scope, name, *queues, queries::broker_group_count(handle)?);
     let change = declared.map_err(ControlError::Refused)?;
     let mut hidden = 0;

@@ -33,7 +33,6 @@ use broker::topology::Topology;
 use config::ImageData;
 use engine::clock::{now_ms, since_1970};
 use engine::megabytes;
-use gateway::frontend::Protocol;
 use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, NodeRole};
 use server::net::tls::ServerTls;
@@ -379,15 +378,20 @@ fn groups(state: &ControlState, topology: &Topology) -> Result<Vec<RankedFinding
     }
     let now = handle.ask(queries::now)?;
     let delays = state.group_progress.delays(&cursors, now);
-    let scope = topology.scope(queries::namespace_of(handle, Protocol::Rocketmq)?);
-    let connected = lists::connected_groups(handle, scope.namespace())?;
-    let vhost = topology.namespace_by_id(scope.namespace());
-    let found = scope.groups().filter_map(|group| {
+    let connected = lists::connected_groups_in(handle, None)?;
+    let groups = topology
+        .namespaces()
+        .flat_map(|it| topology.scope(it.id).groups());
+    let found = groups.filter_map(|group| {
+        let namespace = group.spec.namespace;
         let lag = *lags
             .get(&group.id)
             .filter(|lag| **lag > 0 && !group.spec.is_paused)?;
         let name = &*group.spec.name;
-        let row = if connected.iter().any(|one| *one.name == *name) {
+        let row = if connected
+            .iter()
+            .any(|one| one.namespace == namespace && *one.name == *name)
+        {
             let delay = delays.get(&group.id)?;
             let messages = queues::counted(delay.messages, "message");
             let queues = queues::counted(delay.queues as u64, "queue");
@@ -407,7 +411,7 @@ fn groups(state: &ControlState, topology: &Topology) -> Result<Vec<RankedFinding
         Some(RankedFinding {
             harm: Harm::MessagesWait,
             row: Finding {
-                vhost: vhost.map(|vhost| vhost.spec.name.to_string()),
+                vhost: Some(topology.namespace_name(namespace).to_owned()),
                 group: Some(name.to_owned()),
                 ..row
             },

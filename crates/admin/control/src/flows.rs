@@ -6,7 +6,6 @@ use api::answer::GroupQueueRow;
 use broker::counters::CursorReport;
 use broker::id::{AddressId, ConsumerGroupId, PartitionId};
 use broker::topology::{ConsumerGroup, Topology, TopologyScope};
-use gateway::frontend::Protocol;
 use gateway::report::GroupReport;
 use server::mailbox::{ControlHandle, LoopEnded};
 
@@ -33,8 +32,9 @@ pub fn sample(
     topology: &Topology,
     progress: &GroupProgress,
 ) -> Result<FlowSample, LoopEnded> {
-    let scope = topology.scope(queries::namespace_of(handle, Protocol::Rocketmq)?);
-    let topics = scope.addresses().filter(|address| lists::is_topic(address));
+    let topics = topology
+        .all_addresses()
+        .filter(|address| lists::is_topic(address));
     let partitions = Vec::from_iter(topics.flat_map(|topic| lists::partitions(topic)));
     let mut sample = FlowSample::default();
     if partitions.is_empty() {
@@ -49,12 +49,12 @@ pub fn sample(
     }
     let (mut cursors, connected) = (
         lists::cursors(handle)?,
-        lists::connected_groups(handle, scope.namespace())?,
+        lists::connected_groups_in(handle, None)?,
     );
     cursors.retain(|cursor| topology.group_by_id(cursor.group).is_some());
     let mut shared = BTreeSet::new();
     for group in &connected {
-        for key in subscribed(scope, group) {
+        for key in subscribed(topology.scope(group.namespace), group) {
             sample.consumed.insert(key, [0; 2]);
             shared.extend((!group.is_broadcasting).then_some(key));
         }

@@ -57,6 +57,7 @@ pub(super) fn reset(handle: &ControlHandle, reset: &GroupReset) -> Result<usize,
     };
     let cursors = offsets.iter().map(set_cursor).collect();
     let moved = MovedOffsets {
+        namespace: scope.namespace(),
         group: name.as_str().into(),
         topic: topic.as_str().into(),
         offsets,

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use api::missing::ObjectKind;
-use broker::topology::{TopologyChange, TopologyScope};
+use broker::topology::TopologyChange;
 use declarations::rocketmq::group::declare_group;
-use gateway::frontend::Protocol;
 use server::mailbox::ControlHandle;
 
 use super::changes::change_in;
 use super::lists::{self, scope};
 use crate::error::ControlError;
-use crate::queries;
 
 pub(super) fn declare(
     handle: &ControlHandle,
@@ -22,24 +20,9 @@ pub(super) fn declare(
 ) -> Result<(), ControlError> {
     let topology = handle.topology()?;
     let scope = scope(&topology, vhost)?;
-    require_rocketmq(handle, vhost, scope)?;
     let declared = declare_group(scope, name, retries_max, is_ordered);
     let change = declared.map_err(ControlError::Refused)?;
     change_in(handle, scope.namespace(), change).map(drop)
-}
-
-/// RocketMQ clients work in one virtual host.
-pub(super) fn require_rocketmq(
-    handle: &ControlHandle,
-    vhost: &str,
-    scope: TopologyScope<'_>,
-) -> Result<(), ControlError> {
-    match queries::namespace_of(handle, Protocol::Rocketmq)? == scope.namespace() {
-        true => Ok(()),
-        false => Err(ControlError::Refused(format!(
-            "RocketMQ clients do not use virtual host \"{vhost}\": see listeners.remoting_vhost"
-        ))),
-    }
 }
 
 /// Deletes a group with its offsets. Its dead letters stay.

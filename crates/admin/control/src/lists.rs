@@ -13,7 +13,6 @@ use broker::counters::{CursorReport, PartitionReport};
 use broker::id::{ConsumerGroupId, NamespaceId, PartitionId, QueueId, SessionId};
 use broker::topology::{Address, ConsumerGroup, Topology, TopologyScope};
 use declarations::rocketmq::group::is_internal_group;
-use gateway::frontend::Protocol;
 use gateway::report::{ConsumerReport, GroupMemberReport, GroupReport, TopicReport};
 use server::mailbox::{ControlHandle, LoopEnded};
 use server::net::connection_table::ConnectionSlot;
@@ -281,9 +280,17 @@ pub fn connected_groups(
     handle: &ControlHandle,
     namespace: NamespaceId,
 ) -> Result<Vec<GroupReport>, LoopEnded> {
+    connected_groups_in(handle, Some(namespace))
+}
+
+/// The groups with connected members, of one virtual host or of all.
+pub fn connected_groups_in(
+    handle: &ControlHandle,
+    only: Option<NamespaceId>,
+) -> Result<Vec<GroupReport>, LoopEnded> {
     collect(|last: Option<&GroupReport>| {
-        let last = last.map(|group| group.name.clone());
-        queries::groups_after(handle, namespace, last)
+        let last = last.map(|group| (group.namespace, group.name.clone()));
+        queries::groups_after(handle, only, last)
     })
 }
 
@@ -334,9 +341,12 @@ fn consumers(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlErr
     let topology = handle.topology()?;
     let connections = connections(handle, page.request, &topology)?;
     let attached = attached_consumers(handle)?;
-    // The members of other virtual hosts are left out with their connections.
-    let rocketmq = queries::namespace_of(handle, Protocol::Rocketmq)?;
-    let groups = connected_groups(handle, rocketmq)?;
+    let wanted = page
+        .request
+        .vhost
+        .as_ref()
+        .map(|_| requested_scope(page.request, &topology));
+    let groups = connected_groups_in(handle, wanted.transpose()?.map(|it| it.namespace()))?;
     let by_session: BTreeMap<_, _> = connections.iter().map(|one| (one.session, one)).collect();
     let attached = attached.iter().filter_map(|(session, consumer)| {
         Some(ListedConsumer::Attached(by_session.get(session)?, consumer))

@@ -15,7 +15,9 @@ use broker::counters::{
 use broker::drops::DropCounters;
 use broker::id::{AddressId, Millis, NamespaceId, QueueId};
 use gateway::frontend::{Alarms, Frontend, Protocol};
-use gateway::report::{ActivemqReport, ChurnCounters, GroupReport, TopicReport, TrafficReport};
+use gateway::report::{
+    ActivemqReport, ChurnCounters, GroupName, GroupReport, TopicReport, TrafficReport,
+};
 use gateway::served::WorkerQuestion;
 use server::mailbox::{ControlHandle, LoopEnded, LoopView};
 use server::net::connection_table::TransferredBytes;
@@ -133,16 +135,15 @@ pub(super) fn broker_group_count(handle: &ControlHandle) -> Result<usize, LoopEn
     })
 }
 
-/// The next consumer groups with connected members, sorted by name.
+/// The next consumer groups with connected members, of one virtual host or of all.
 pub(super) fn groups_after(
     handle: &ControlHandle,
-    namespace: NamespaceId,
-    last: Option<Box<str>>,
+    only: Option<NamespaceId>,
+    last: Option<GroupName>,
 ) -> Result<Vec<GroupReport>, LoopEnded> {
     handle.ask(move |view| {
-        let frontend = frontend_of(view, Protocol::Rocketmq, namespace);
-        let frontend = frontend.and_then(|it| it.as_rocketmq());
-        let groups = frontend.map(|f| f.group_reports(last.as_deref(), SLICE_MAX));
+        let frontend = frontends::rocketmq(view);
+        let groups = frontend.map(|f| f.group_reports(only, last.as_ref(), SLICE_MAX));
         groups.unwrap_or_default()
     })
 }

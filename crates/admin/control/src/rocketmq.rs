@@ -56,9 +56,9 @@ pub fn meters(handle: &ControlHandle) -> Result<Vec<(MeterKey, Meter)>, LoopEnde
 
 pub fn producer_groups(handle: &ControlHandle) -> Result<Vec<GroupReport>, LoopEnded> {
     collect(|last: Option<&GroupReport>| {
-        let last = last.map(|group| group.name.clone());
+        let last = last.map(|group| (group.namespace, group.name.clone()));
         ask(handle, move |it| {
-            it.producer_reports(last.as_deref(), SLICE_MAX)
+            it.producer_reports(last.as_ref(), SLICE_MAX)
         })
     })
 }

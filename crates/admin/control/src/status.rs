@@ -121,11 +121,10 @@ fn topics(handle: &ControlHandle, topology: &Topology) -> Result<usize, LoopEnde
 }
 
 fn groups(handle: &ControlHandle, topology: &Topology) -> Result<usize, LoopEnded> {
-    let namespace = queries::namespace_of(handle, Protocol::Rocketmq)?;
-    let scope = topology.scope(namespace);
-    let connected = lists::connected_groups(handle, namespace)?;
+    let connected = lists::connected_groups_in(handle, None)?;
     let unknown = connected.iter();
-    let unknown = unknown.filter(|group| scope.group(&group.name).is_none());
+    let unknown =
+        unknown.filter(|group| topology.scope(group.namespace).group(&group.name).is_none());
     let scopes = topology.namespaces().map(|one| topology.scope(one.id));
     Ok(scopes.flat_map(lists::stored_groups).count() + unknown.count())
 }

@@ -67,13 +67,14 @@ fn member_rows(
         .iter()
         .filter(|it| it.peer.protocol == Protocol::Rocketmq);
     let by_session = BTreeMap::from_iter(own.map(|one| (one.session, one)));
-    let Some(namespace) = by_session.values().find_map(|one| one.namespace) else {
+    if by_session.is_empty() {
         return Ok(Vec::new());
-    };
+    }
     let mut rows = Vec::new();
-    for group in lists::connected_groups(&request.handle, namespace)? {
+    for group in lists::connected_groups_in(&request.handle, None)? {
         for member in &group.members {
             let connection = by_session.get(&member.session);
+            let connection = connection.filter(|one| one.namespace == Some(group.namespace));
             rows.extend(connection.map(|one| control::rows::member(one, member, &group)));
         }
     }

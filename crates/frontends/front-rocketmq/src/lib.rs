@@ -11,6 +11,8 @@
 //!   topology. Both are created on first use ([`coordinator::creation`]).
 //! - A connection belongs to the **broker group** of its port ([`broker_groups`]), and sees only that group's
 //!   queues of a topic. Clients and consumer groups are common to all.
+//! - A request works in the **virtual host** of its user ([`connection::vhost`]). Shared tables know objects by their
+//!   ids, or by [`vhost_keys`].
 //! - [`produce`] stores messages, and [`consume`] delivers them.
 //! - Transactions ([`transaction`]) work as in Apache: half messages in one internal partition,
 //!   decisions in another; both are read at startup. They continue without the connection of the
@@ -45,12 +47,13 @@ mod soft_state;
 mod tools;
 mod traffic;
 mod transaction;
+mod vhost_keys;
 
 use std::collections::BTreeSet;
 
 use crate::coordinator::tables::TABLES;
 use broker::event::{CommandAnswer, Event};
-use broker::id::{Millis, SessionId, Token};
+use broker::id::{Millis, NamespaceId, SessionId, Token};
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::{Topology, TopologyFact};
 use gateway::clock::{Clocks, SteadyTime};
@@ -78,6 +81,18 @@ const SWEEP_MS: u64 = 10_000;
 /// An internal session; its number is never used for a connection.
 const fn own_session(number: u64) -> SessionId {
     Protocol::Rocketmq.session(SessionId::NUMBER_MAX - number)
+}
+
+/// Runs work of the coordinator with the names of a virtual host.
+fn in_vhost<'c, T>(
+    namespace: NamespaceId,
+    cx: &mut Context<'c>,
+    work: impl FnOnce(&mut Context<'c>) -> T,
+) -> T {
+    let outer = std::mem::replace(&mut cx.names, cx.topology.scope(namespace));
+    let done = work(cx);
+    cx.names = outer;
+    done
 }
 
 /// The front end for all RocketMQ ports.
@@ -115,8 +130,8 @@ impl RocketmqFrontend {
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut ConnectionParts, &mut RocketmqScope<'_, '_>) -> T,
     ) -> Option<T> {
-        self.shell.with(session, cx, |connection, state, cx| {
-            let (shared, alarms) = (&mut self.shared, state.alarms(cx));
+        let (shared, usual) = (&mut self.shared, cx.names);
+        let done = self.shell.with(session, cx, |connection, state, cx| {
             let RocketmqConnection { caller, parts } = connection;
             work(
                 parts,
@@ -124,10 +139,12 @@ impl RocketmqFrontend {
                     cx,
                     caller,
                     shared,
-                    alarms,
+                    state,
                 },
             )
-        })
+        });
+        cx.names = usual;
+        done
     }
 
     /// Continues the request that waits for this result.
@@ -146,12 +163,14 @@ impl RocketmqFrontend {
         match request.continuation {
             RocketmqContinuation::Request(continuation) => {
                 self.with(responder.session, cx, |connection, scope| {
-                    scope.caller.continue_request(responder);
+                    scope.continue_request(responder);
                     connection.done(responder, continuation, result, scope);
                 });
             }
             RocketmqContinuation::Shared(continuation) => {
-                self.shared.done(responder, continuation, result, cx)
+                in_vhost(responder.identity.namespace, cx, |cx| {
+                    self.shared.done(responder, continuation, result, cx)
+                })
             }
         }
     }
@@ -169,7 +188,7 @@ impl RocketmqFrontend {
                 ChangeWaiter::Retry(deferred) => {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
-                        scope.caller.continue_request(deferred.responder);
+                        scope.continue_request(deferred.responder);
                         connection.resume(deferred, &change.wanted.key, refused, scope);
                     });
                 }
@@ -179,10 +198,10 @@ impl RocketmqFrontend {
                 },
                 ChangeWaiter::Listed(part) => part.answered(refused.as_ref(), cx),
                 ChangeWaiter::Nobody => {}
-                ChangeWaiter::Transactions => match &refused {
+                ChangeWaiter::Transactions => in_vhost(change.namespace, cx, |cx| match &refused {
                     None => self.shared.recover_transactions(cx),
-                    Some(_) => self.shared.retry_later(cx.now),
-                },
+                    Some(_) => self.shared.retry_later(cx),
+                }),
             }
         }
     }
@@ -338,11 +357,14 @@ impl Service for RocketmqFrontend {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
                             scope.caller.select_broker_group(responder);
+                            scope.enter(responder.identity.namespace);
                             connection.stored(responder, continuation, message, at, scope);
                         });
                     }
                     RocketmqContinuation::Shared(continuation) => {
-                        self.shared.stored(responder, continuation, cx)
+                        in_vhost(responder.identity.namespace, cx, |cx| {
+                            self.shared.stored(responder, continuation, cx)
+                        })
                     }
                 }
             }
@@ -368,12 +390,14 @@ impl Service for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            scope.caller.continue_request(responder);
+                            scope.continue_request(responder);
                             connection.read(responder, continuation, &result, scope);
                         });
                     }
                     RocketmqContinuation::Shared(continuation) => {
-                        self.shared.read(continuation, &result, cx)
+                        in_vhost(responder.identity.namespace, cx, |cx| {
+                            self.shared.read(continuation, &result, cx)
+                        })
                     }
                 }
             }
@@ -420,6 +444,11 @@ impl Service for RocketmqFrontend {
     /// Each request has its own signature, so a connection belongs to every user who has made one.
     fn sessions_of(&self, user: &str) -> Vec<SessionId> {
         self.shared.connections.used_by(user)
+    }
+
+    fn sessions_in(&self, namespace: NamespaceId, _cx: &Context<'_>) -> Vec<SessionId> {
+        self.shell
+            .sessions(|it| it.caller.vhosts.has_used(namespace))
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {

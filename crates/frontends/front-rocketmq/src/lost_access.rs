@@ -34,9 +34,14 @@ impl RocketmqFrontend {
         for (responder, kind) in self.take_polls(&sessions) {
             let connection = self.shell.get(responder.session);
             let signer = connection.and_then(|it| it.caller.identity.user_of(responder.identity));
-            if let CloseReason::LockedOut { user, .. } = reason
-                && signer.is_some_and(|it| **it.id() != *user)
-            {
+            let is_of_another = match (reason, fact) {
+                (CloseReason::LockedOut { user, .. }, _) => {
+                    signer.is_some_and(|it| **it.id() != *user)
+                }
+                (_, TopologyFact::NamespaceClosed { id }) => responder.identity.namespace != *id,
+                _ => false,
+            };
+            if is_of_another {
                 resume::answer(responder, kind, Interruption::Closing, cx);
             } else {
                 resume::forbid(responder, kind, &reason.to_string(), cx);

@@ -155,8 +155,7 @@ impl RocketmqCoordinator {
     pub fn meter_decision(&mut self, half: Position, step: MeteredStep, names: TopologyScope<'_>) {
         if self.meters.is_on
             && let Some(topic) = self
-                .halves
-                .get(half)
+                .half(half, names)
                 .and_then(|it| find_topic(it.topic(), names))
         {
             self.meters.add((topic, step), 1, 0);
@@ -164,15 +163,16 @@ impl RocketmqCoordinator {
     }
 
     pub fn gauges(&self) -> BrokerGauges {
-        let mut halves = BTreeMap::<&str, u64>::new();
-        for topic in self.halves.topics() {
-            *halves.entry(topic).or_default() += 1;
+        let mut halves = BTreeMap::<_, u64>::new();
+        for (namespace, own) in self.halves.iter() {
+            own.topics()
+                .for_each(|topic| *halves.entry((namespace, topic)).or_default() += 1);
         }
         BrokerGauges {
             permission: self.tools.permission(BrokerGroup(0)),
             half_messages: halves
                 .into_iter()
-                .map(|(topic, count)| (topic.into(), count))
+                .map(|((namespace, topic), count)| (namespace, topic.into(), count))
                 .collect(),
         }
     }

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{AddressId, ConsumerGroupId, PartitionId, Position, SessionId};
+use broker::id::{AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, SessionId};
 use broker::topology::ConsumerGroup;
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{MovedOffsets, OperatedFrontend, OperatedRocketmq};
 use gateway::report::{
-    ConnectionReport, GroupReport, NameServerFault, NameServerListing, TrafficReport,
+    ConnectionReport, GroupName, GroupReport, NameServerFault, NameServerListing, TrafficReport,
 };
 use gateway::rocketmq_report::{BrokerGauges, Meter, MeterKey};
 use remoting::header::offset::ResetClientOffset;
 
-use crate::RocketmqFrontend;
 use crate::connection::RocketmqConnection;
 use crate::registry::Registrar;
 use crate::tools::BROKER_KEYS;
+use crate::{RocketmqFrontend, in_vhost};
 
 impl OperatedFrontend for RocketmqFrontend {
     fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {
@@ -74,10 +74,10 @@ impl OperatedRocketmq for RocketmqFrontend {
         Some(self.shared.readers.of(group, partition)?.next)
     }
 
-    fn producer_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport> {
+    fn producer_reports(&self, last: Option<&GroupName>, count_max: usize) -> Vec<GroupReport> {
         self.shared
             .clients
-            .producer_reports(last)
+            .producer_reports(self.shared.vhosts, last)
             .take(count_max)
             .collect()
     }
@@ -102,14 +102,18 @@ impl OperatedRocketmq for RocketmqFrontend {
     }
 
     fn member_of(&self, group: &ConsumerGroup, partition: PartitionId) -> Option<Box<str>> {
-        let connected = self.shared.clients.consumer_group(&group.spec.name)?;
+        let key = self
+            .shared
+            .vhosts
+            .key(group.spec.namespace, &group.spec.name);
+        let connected = self.shared.clients.consumer_group(&key)?;
         let reader = self.shared.readers.of(group.id, partition)?;
         let member = connected.members.get(&reader.session)?;
         (!connected.is_broadcasting()).then(|| member.id.clone())
     }
 
     fn expect_offsets(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) -> bool {
-        let group = cx.names.group(&moved.group);
+        let group = cx.topology.scope(moved.namespace).group(&moved.group);
         group.is_none_or(|group| {
             self.shared
                 .expect_offsets(group.id, moved, &Arc::default(), cx.steady_now())
@@ -124,10 +128,21 @@ impl OperatedRocketmq for RocketmqFrontend {
             timestamp: cx.now.0 as i64,
             is_force: true,
         };
-        self.shared.send_offsets(moved, &header, cx);
+        in_vhost(moved.namespace, cx, |cx| {
+            self.shared.send_offsets(moved, &header, cx)
+        });
     }
 
-    fn group_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport> {
-        self.shared.clients.reports(last).take(count_max).collect()
+    fn group_reports(
+        &self,
+        only: Option<NamespaceId>,
+        last: Option<&GroupName>,
+        count_max: usize,
+    ) -> Vec<GroupReport> {
+        self.shared
+            .clients
+            .reports(self.shared.vhosts, only, last)
+            .take(count_max)
+            .collect()
     }
 }

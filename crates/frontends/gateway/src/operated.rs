@@ -17,7 +17,7 @@ use crate::bridges::{
 use crate::frontend::{Context, Protocol};
 use crate::mqtt_report::OperatedMqtt;
 use crate::report::{
-    ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, GroupReport,
+    ActivemqReport, AmqpSessionReport, ChurnCounters, ConnectionReport, GroupName, GroupReport,
     NameServerFault, NetworkDemandReport, TopicReport, TrafficReport,
 };
 use crate::rocketmq_report::{BrokerGauges, Meter, MeterKey};
@@ -26,6 +26,7 @@ use crate::stream_report::OperatedStreams;
 /// From where a consumer group reads a topic on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MovedOffsets {
+    pub namespace: NamespaceId,
     pub group: Box<str>,
     pub topic: Box<str>,
     pub offsets: BTreeMap<PartitionId, Position>,
@@ -176,8 +177,8 @@ pub trait OperatedRocketmq {
     /// The offset after the messages that a connected member of a group has pulled.
     fn pulled_until(&self, group: ConsumerGroupId, partition: PartitionId) -> Option<Position>;
 
-    /// At most `count_max` producer groups, sorted by name, after `last`. They have only names and members.
-    fn producer_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport>;
+    /// At most `count_max` producer groups of all virtual hosts, after `last`. They have only names and members.
+    fn producer_reports(&self, last: Option<&GroupName>, count_max: usize) -> Vec<GroupReport>;
 
     /// What is wrong with the registrations at foreign name servers.
     fn name_server_faults(&self) -> Vec<NameServerFault>;
@@ -201,6 +202,12 @@ pub trait OperatedRocketmq {
     /// The offsets are stored: members must read on from them.
     fn offsets_moved(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>);
 
-    /// At most `count_max` consumer groups with connected members, sorted by name, after `last`.
-    fn group_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport>;
+    /// At most `count_max` consumer groups with connected members, of one virtual host or of all, after `last`. Those
+    /// of a virtual host are sorted by name.
+    fn group_reports(
+        &self,
+        only: Option<NamespaceId>,
+        last: Option<&GroupName>,
+        count_max: usize,
+    ) -> Vec<GroupReport>;
 }

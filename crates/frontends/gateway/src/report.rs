@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::counters::{ClientCounters, DeliveryCounters, ProducerCounters};
-use broker::id::{QueueId, SessionId};
+use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::topology::QueueType;
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -268,9 +268,13 @@ pub struct TopicReport {
     pub published: u64,
 }
 
+/// The virtual host and the name of a group.
+pub type GroupName = (NamespaceId, Box<str>);
+
 /// A consumer group with connected members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupReport {
+    pub namespace: NamespaceId,
     pub name: Box<str>,
     pub members: Vec<GroupMemberReport>,
     /// Each member reads all messages, and keeps its own offsets.

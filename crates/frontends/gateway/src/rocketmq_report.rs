@@ -1,6 +1,6 @@
 //! What the RocketMQ front end counts for the metrics of Apache's broker.
 
-use broker::id::{AddressId, ConsumerGroupId};
+use broker::id::{AddressId, ConsumerGroupId, NamespaceId};
 
 /// The upper bounds of the classes in [`Meter::sizes`], in bytes.
 pub const SIZE_BOUNDS: [u64; 6] = [1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20];
@@ -35,5 +35,5 @@ pub struct BrokerGauges {
     /// The bits of `brokerPermission` in the first broker group.
     pub permission: u32,
     /// The number of undecided transactional messages for each topic that has any.
-    pub half_messages: Vec<(Box<str>, u64)>,
+    pub half_messages: Vec<(NamespaceId, Box<str>, u64)>,
 }

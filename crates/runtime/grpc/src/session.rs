@@ -38,8 +38,8 @@ pub enum Described {
     Group(String),
 }
 
-/// With the name of the broker, unless that is in this process.
-type DescriptionKey = (Option<Rc<str>>, Described);
+/// With the name of the broker, unless that is in this process, and the user, who decides the virtual host.
+type DescriptionKey = (Option<Rc<str>>, Described, Option<Rc<str>>);
 
 pub struct GrpcSession {
     pub proxy: Rc<Proxy>,
@@ -190,7 +190,7 @@ impl GrpcSession {
         caller: &CallMetadata,
         described: Described,
     ) -> Result<Rc<GrpcDescription>, Status> {
-        let key = (broker.link.broker_name(), described);
+        let key = (broker.link.broker_name(), described, caller.user.clone());
         let known = self.descriptions.borrow().get(&key).cloned();
         if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < DESCRIPTION_AGE_MAX) {
             return Ok(known);

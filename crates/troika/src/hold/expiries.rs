@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use broker::id::QueueId;
 use broker::node::{Node, StartForecast};
-use broker::topology::Topology;
+use broker::topology::{Topology, TopologyScope};
 use config::ServerConfig;
 use declarations::mqtt_sessions::session_client_id;
 use declarations::rocketmq::{group, topic};
-use server::setup::vhosts;
 
 use super::{first_names, full_name};
 
@@ -53,7 +52,7 @@ pub(super) fn all(node: &Node, forecast: &StartForecast, config: &ServerConfig) 
         ),
         counted(
             "RocketMQ transactions that may be checked and discarded",
-            unchecked_transactions(node, config),
+            unchecked_transactions(node),
         ),
         idle_line("queues that are deleted if unused", topology, false),
         idle_line("MQTT sessions that end if unused", topology, true),
@@ -101,14 +100,18 @@ fn idle_line(what: &str, topology: &Topology, of_sessions: bool) -> Option<Strin
 }
 
 /// The half messages that a start reads again. It may find some of them decided.
-fn unchecked_transactions(node: &Node, config: &ServerConfig) -> u64 {
+fn unchecked_transactions(node: &Node) -> u64 {
     let topology = node.topology();
-    let names = topology.scope(vhosts::find(topology, &config.listeners.remoting_vhost));
+    let all = topology.namespaces().map(|it| topology.scope(it.id));
+    all.map(|names| unchecked_in(node, names)).sum()
+}
+
+fn unchecked_in(node: &Node, names: TopologyScope<'_>) -> u64 {
     let Some(halves) = topic::partition(names, topic::HALF, 0) else {
         return 0;
     };
     let checker = names.group(group::TRANSACTION_GROUP).map(|it| it.id);
-    let mut cursors = node.cursors_after(None);
+    let mut cursors = checker.into_iter().flat_map(|_| node.cursors_after(None));
     let cursor = cursors.find(|it| it.partition == halves && Some(it.group) == checker);
     cursor.map_or(node.partition_report(halves).messages, |it| it.lag)
 }

@@ -193,7 +193,8 @@ impl GraphBuilder<'_> {
             groups.entry(name).or_insert((to, 0.0)).1 += rate;
         }
         for group in &self.survey.groups {
-            let Some(&(from, rate)) = groups.get(&*group.name) else {
+            let is_here = group.namespace == self.scope.namespace();
+            let Some(&(from, rate)) = groups.get(&*group.name).filter(|_| is_here) else {
                 continue;
             };
             let members = group.members.iter();

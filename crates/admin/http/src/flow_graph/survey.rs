@@ -85,7 +85,6 @@ impl FlowSurvey {
         last: Option<&FlowSurvey>,
     ) -> Result<FlowSurvey, LoopEnded> {
         let (tally, at) = (queries::take_publish_tally(handle)?, Instant::now());
-        let rocketmq = queries::namespace_of(handle, Protocol::Rocketmq)?;
         let mut survey = FlowSurvey {
             at,
             lead,
@@ -94,7 +93,7 @@ impl FlowSurvey {
             clients: clients(handle)?,
             sends: BTreeMap::new(),
             reads: BTreeMap::new(),
-            groups: lists::connected_groups(handle, rocketmq)?,
+            groups: lists::connected_groups_in(handle, None)?,
         };
         if let Some((tally, ms)) = tally {
             let rate = |messages: u64| messages as f64 * 1000.0 / ms.max(1) as f64;

@@ -7,7 +7,7 @@ use api::cluster::ClusterStatus;
 use broker::counters::{AddressCounters, ClientCounters, QueueReport};
 use broker::topology::{Address, Namespace, Queue, Topology};
 use control::kinds::is_exchange;
-use control::lists::{connected_groups, each_connection};
+use control::lists::{connected_groups_in, each_connection};
 use control::queries::{self, ConnectionDetails, Overview, SLICE_MAX};
 use control::streams::clients;
 use engine::progress::LogProgress;
@@ -175,8 +175,7 @@ impl<'a> Scrape<'a> {
     pub fn client_totals(&self) -> Result<ConnectionTotals, LoopEnded> {
         let handle = &self.node.control.handle;
         let traffic = queries::traffic(handle)?;
-        let namespace = queries::namespace_of(handle, Protocol::Rocketmq)?;
-        let groups = connected_groups(handle, namespace)?;
+        let groups = connected_groups_in(handle, None)?;
         let protocols = self.overview.protocols.iter().zip(traffic);
         let streams = clients::counters(handle)?;
         let protocols = protocols.map(|((protocol, clients), traffic)| ProtocolReading {

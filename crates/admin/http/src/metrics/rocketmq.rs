@@ -8,9 +8,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use broker::counters::PartitionReport;
-use broker::id::{AddressId, ConsumerGroupId, PartitionId};
-use broker::topology::Topology;
-use control::lists::{connected_groups, cursors, is_topic, partition_reports, partitions};
+use broker::id::{AddressId, ConsumerGroupId, NamespaceId, PartitionId};
+use broker::topology::TopologyScope;
+use control::lists::{connected_groups_in, cursors, is_topic, partition_reports, partitions};
 use control::queries;
 use declarations::rocketmq::topic::{DEAD_PREFIX, RETRY_PREFIX};
 use gateway::frontend::Protocol;
@@ -35,7 +35,39 @@ pub(super) struct RocketmqRates {
     broker: Mutex<RateTable<(), 2>>,
 }
 
+/// Tells the virtual hosts of teams by a label. The listener's has none, so that its series are those of Apache.
+#[derive(Clone, Copy)]
+pub(super) struct VhostLabels<'t> {
+    pub usual: TopologyScope<'t>,
+}
+
+type VhostLabel<'t> = Option<(&'static str, &'t str)>;
+
+impl<'t> VhostLabels<'t> {
+    pub fn read(scrape: &'t Scrape<'_>) -> Result<VhostLabels<'t>, LoopEnded> {
+        let usual = queries::namespace_of(&scrape.node.control.handle, Protocol::Rocketmq)?;
+        Ok(VhostLabels {
+            usual: scrape.topology.scope(usual),
+        })
+    }
+
+    pub fn of(self, namespace: NamespaceId) -> VhostLabel<'t> {
+        let name = self.usual.topology().namespace_name(namespace);
+        (namespace != self.usual.namespace()).then_some(("vhost", name))
+    }
+}
+
+fn sample_in<'l>(
+    vhost: VhostLabel<'l>,
+    labels: &[(&'l str, &'l str)],
+    value: f64,
+    out: &mut MetricsText<'_>,
+) -> ScrapeResult {
+    out.sample(&Vec::from_iter(labels.iter().copied().chain(vhost)), value)
+}
+
 struct MeasuredTopic<'t> {
+    vhost: VhostLabel<'t>,
     name: &'t str,
     /// Messages that were ever stored.
     offset: u64,
@@ -45,6 +77,7 @@ struct MeasuredTopic<'t> {
 
 /// A group in one topic.
 struct MeasuredGroup<'t> {
+    vhost: VhostLabel<'t>,
     group: &'t str,
     topic: &'t str,
     /// The sum of its stored offsets.
@@ -91,8 +124,10 @@ fn read_topics<'t>(
     stored: &mut BTreeMap<PartitionId, u64>,
 ) -> Result<Vec<MeasuredTopic<'t>>, LoopEnded> {
     let handle = &scrape.node.control.handle;
-    let namespace = queries::namespace_of(handle, Protocol::Rocketmq)?;
-    let addresses = scrape.topology.scope(namespace).addresses();
+    let (vhosts, topology) = (VhostLabels::read(scrape)?, &scrape.topology);
+    let addresses = topology
+        .namespaces()
+        .flat_map(|it| topology.scope(it.id).addresses());
     let mut rows = Vec::new();
     for address in addresses.filter(|address| is_topic(address)) {
         let ids = partitions(address);
@@ -106,6 +141,7 @@ fn read_topics<'t>(
             sum(|report| report.stored.bytes),
         ];
         rows.push(MeasuredTopic {
+            vhost: vhosts.of(address.spec.namespace),
             name: &address.spec.name,
             offset: sum(|report| report.next.0),
             rates: rates_now(
@@ -125,13 +161,14 @@ fn read_groups<'t>(
     stored: &BTreeMap<PartitionId, u64>,
 ) -> Result<Vec<MeasuredGroup<'t>>, LoopEnded> {
     let handle = &scrape.node.control.handle;
-    let namespace = queries::namespace_of(handle, Protocol::Rocketmq)?;
-    let connected = connected_groups(handle, namespace)?;
-    let members = |group: &str| {
-        let mut connected = connected.iter();
-        let found = connected.find(|one| *one.name == *group);
-        found.map_or(0, |one| one.members.len())
-    };
+    let (vhosts, connected) = (
+        VhostLabels::read(scrape)?,
+        connected_groups_in(handle, None)?,
+    );
+    let members = connected
+        .iter()
+        .map(|it| ((it.namespace, &*it.name), it.members.len()));
+    let members = BTreeMap::from_iter(members);
     let mut sums: BTreeMap<(AddressId, ConsumerGroupId), [u64; 3]> = BTreeMap::new();
     for cursor in cursors(handle)? {
         let Some(messages) = stored.get(&cursor.partition) else {
@@ -144,29 +181,23 @@ fn read_groups<'t>(
         *lag += cursor.lag;
     }
     let started = scrape.node.control.started;
-    let row = |(key, [offset, stored, lag]): (_, [u64; 3])| {
-        let (group, topic) = names(&scrape.topology, key)?;
+    let row = |(key, [offset, stored, lag]): ((AddressId, ConsumerGroupId), [u64; 3])| {
+        let topic = &scrape.topology.address_by_id(key.0)?.spec;
+        let (namespace, topic) = (topic.namespace, &*topic.name);
+        let group = &*scrape.topology.group_by_id(key.1)?.spec.name;
         let [arrivals, growth] = rates_now(&rates.groups, key, started, [stored, lag]);
         let rate = (arrivals - growth).max(0.0);
         Some(MeasuredGroup {
+            vhost: vhosts.of(namespace),
             group,
             topic,
             offset,
             lag,
             rate,
-            members: members(group),
+            members: members.get(&(namespace, group)).copied().unwrap_or(0),
         })
     };
     Ok(sums.into_iter().filter_map(row).collect())
-}
-
-fn names(
-    topology: &Topology,
-    (address, group): (AddressId, ConsumerGroupId),
-) -> Option<(&str, &str)> {
-    let group = topology.group_by_id(group)?;
-    let address = topology.address_by_id(address)?;
-    Some((&group.spec.name, &address.spec.name))
 }
 
 fn write_broker(
@@ -245,7 +276,12 @@ fn write_topics(
     for (name, help, value) in metrics {
         out.begin(("rocketmq_", name), MetricKind::Gauge, help);
         for topic in topics {
-            out.sample(&[cluster, broker, ("topic", topic.name)], value(topic))?;
+            sample_in(
+                topic.vhost,
+                &[cluster, broker, ("topic", topic.name)],
+                value(topic),
+                out,
+            )?;
         }
     }
     out.begin(
@@ -256,7 +292,7 @@ fn write_topics(
     for topic in topics {
         if topic.name.starts_with(RETRY_PREFIX) {
             let labels = [cluster, broker, ("topic", topic.name)];
-            out.sample(&labels, topic.offset as f64)?;
+            sample_in(topic.vhost, &labels, topic.offset as f64, out)?;
         }
     }
     out.begin(
@@ -267,7 +303,7 @@ fn write_topics(
     for topic in topics {
         if let Some(group) = topic.name.strip_prefix(DEAD_PREFIX) {
             let labels = [cluster, broker, ("group", group)];
-            out.sample(&labels, topic.offset as f64)?;
+            sample_in(topic.vhost, &labels, topic.offset as f64, out)?;
         }
     }
     Ok(())
@@ -291,7 +327,7 @@ fn write_groups(
         out.begin(("rocketmq_", name), MetricKind::Gauge, help);
         for row in groups {
             let labels = [cluster, broker, ("topic", row.topic), ("group", row.group)];
-            out.sample(&labels, value(row))?;
+            sample_in(row.vhost, &labels, value(row), out)?;
         }
     }
     type IsPart = fn(&str) -> bool;
@@ -316,7 +352,7 @@ fn write_groups(
                 ("countOfOnlineConsumers", &*members),
                 ("msgModel", CLUSTERING),
             ];
-            out.sample(&labels, row.lag as f64)?;
+            sample_in(row.vhost, &labels, row.lag as f64, out)?;
         }
     }
     Ok(())

@@ -79,11 +79,15 @@ pub mod forbidden {
 
 /// The name server's key-value entries.
 pub mod key_values {
+    use broker::id::NamespaceId;
+
     use super::{Limit, QUEUES_MAX};
 
     pub const FOLDER: &str = "\0rocketmq.kv/";
     /// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
     pub const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
+    /// No escaped namespace begins with it.
+    const TEAM_MARK: &str = "%v";
     /// The limit for namespace and key together.
     const NAME_BYTES_MAX: usize = 240;
     /// All values that a namespace can have fit one frame.
@@ -94,9 +98,17 @@ pub mod key_values {
         format!("{FOLDER}{namespace}/{key}")
     }
 
-    /// The namespace and the key in the name of a parameter.
+    /// Takes the place of [`FOLDER`] in another virtual host than the listener's.
+    pub fn team_folder(vhost: NamespaceId) -> String {
+        format!("{FOLDER}{TEAM_MARK}{}/", vhost.0)
+    }
+
+    /// The namespace and the key in the name of a parameter. `None` in a [`team_folder`].
     pub fn parse(name: &str) -> Option<(String, &str)> {
-        let (namespace, key) = name.strip_prefix(FOLDER)?.split_once('/')?;
+        let rest = name
+            .strip_prefix(FOLDER)
+            .filter(|it| !it.starts_with(TEAM_MARK));
+        let (namespace, key) = rest?.split_once('/')?;
         Some((namespace.replace("%2F", "/").replace("%25", "%"), key))
     }
 

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use broker::id::{SessionId, Token};
+use broker::id::{NamespaceId, SessionId, Token};
 use broker::limits_met::RefusalReason;
 use broker::refusal::Refusal;
 use broker::shared_table::TableUsage;
@@ -20,6 +20,7 @@ use remoting::ResponseCode;
 use settings::rocketmq::WhiteAddress;
 
 use super::policy::PolicyEdit;
+use super::team::{Team, scope_of};
 use super::user::UserEdit;
 use crate::connection::Responder;
 use crate::coordinator::user_turns::UserTurns;
@@ -46,6 +47,8 @@ pub struct AclRequest {
     pub permit: ChangePermit,
     pub user: String,
     pub edit: AclEdit,
+    /// It comes from the administrator of a [`Team`].
+    pub is_of_team: bool,
     /// Tools send it to each broker of a cluster, which are all one here. So it succeeds if its effect is
     /// there already.
     pub may_be_repeated: bool,
@@ -62,6 +65,9 @@ impl AclRequest {
         access: &dyn Access,
     ) -> Result<VecDeque<TopologyChange>, RefusalReason> {
         let before = AclSubject::find(names, &self.user);
+        let own = names.topology().scope(self.responder.identity.namespace);
+        let team = Team(self.is_of_team.then_some(own));
+        team.check_subject(&before)?;
         let mut after = before.clone();
         match &self.edit {
             AclEdit::User(edit) => edit.apply(&mut after, self.may_be_repeated),
@@ -77,6 +83,13 @@ impl AclRequest {
                     .collect());
             }
         }?;
+        team.adopt(&mut after)?;
+        let has_home = after.user.as_ref().is_some_and(|it| it.home.is_some());
+        if has_home && matches!(&self.edit, AclEdit::Account(_, Some(white)) if !white.is_blank()) {
+            return Err(
+                "a user with a home has no white address: its requests are always checked".into(),
+            );
+        }
         if let Some(secret) = after.secret().filter(|new| before.secret() != Some(*new)) {
             access.check_new_secret(secret.reveal())?;
         }
@@ -95,6 +108,8 @@ pub struct AclChanges {
     requests: UserTurns<AclRequest>,
     /// The further changes of the first request.
     steps: VecDeque<TopologyChange>,
+    /// The virtual host of those changes.
+    namespace: NamespaceId,
 }
 
 impl AclChanges {
@@ -133,10 +148,12 @@ impl AclChanges {
     /// Answers requests until one needs a change.
     fn begin(&mut self, cx: &mut Context<'_>) {
         while let Some(request) = self.requests.front() {
-            match request.plan(cx.names, cx.access) {
+            let own = cx.topology.scope(request.responder.identity.namespace);
+            let names = scope_of(own, &request.user);
+            match request.plan(names, cx.access) {
                 Ok(steps) if steps.is_empty() => request.responder.done(cx),
                 Ok(steps) => {
-                    self.steps = steps;
+                    (self.steps, self.namespace) = (steps, names.namespace());
                     self.send_step(cx);
                     return;
                 }
@@ -161,7 +178,7 @@ impl AclChanges {
             return false;
         };
         let requester = Some(first.responder.session);
-        let command = first.permit.command(Token(0), cx.names.namespace(), change);
+        let command = first.permit.command(Token(0), self.namespace, change);
         cx.commands
             .push(ACL_SESSION, command.requested_by(requester));
         true

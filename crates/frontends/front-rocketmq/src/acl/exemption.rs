@@ -3,6 +3,8 @@
 //! Invariants:
 //! - Users count for all protocols. So a request that manages them is exempt only on this machine, and only by the
 //!   global white list.
+//! - A request that names a user with a home is never exempt: it would work in the wrong virtual host, or as an
+//!   administrator.
 //! - The switches and their lists are those of the broker. They spare no client of a proxy its signature.
 //! - No white list spares a client the credentials that its proxy demands.
 
@@ -94,7 +96,10 @@ impl Exemptions {
         } else {
             by_switches(command.code, requester.route, settings)
         };
-        if check == RequestCheck::Full || !command.request_code().is_some_and(is_access_control) {
+        if check == RequestCheck::Full || has_home(requester, topology) {
+            return RequestCheck::Full;
+        }
+        if !command.request_code().is_some_and(is_access_control) {
             return check;
         }
         if requester.is_local && is_white {
@@ -133,6 +138,12 @@ impl Exemptions {
         self.compared = Some((address, is_white));
         is_white
     }
+}
+
+#[inline]
+fn has_home(requester: Requester<'_>, topology: &Topology) -> bool {
+    let user = requester.access_key.and_then(|name| topology.user(name));
+    user.is_some_and(|user| user.home.is_some())
 }
 
 /// Only an account with a white address costs an allocation.

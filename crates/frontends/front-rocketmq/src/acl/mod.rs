@@ -19,6 +19,7 @@ pub(crate) mod exemption;
 mod policy;
 mod relay;
 mod requests;
+mod team;
 mod user;
 
 pub(super) use changes::{ACL_SESSION, AclChanges};

@@ -19,6 +19,7 @@ use settings::rocketmq::WhiteAddress;
 use super::account::account;
 use super::changes::{AclEdit, AclRequest};
 use super::policy::{NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
+use super::team::{Team, scope_of};
 use super::user::{UserEdit, UserFields};
 use super::{policy, user};
 use crate::clients::heartbeat::unreadable;
@@ -43,7 +44,10 @@ pub fn access_control(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let permit = scope.require_administrator()?;
+    let permit = match request.code {
+        RequestCode::UpdateGlobalWhiteAddrsConfig => scope.require_administrator()?,
+        _ => scope.require_team_administrator()?,
+    };
     // Users count for all protocols and virtual hosts, which an anonymous network does not open.
     if scope.caller.identity.is_remote_stranger(scope.cx) {
         let remark = "no permission: from another machine, this request needs the keys of an administrator; on the \
@@ -85,6 +89,7 @@ pub fn access_control(
         permit,
         user,
         edit,
+        is_of_team: scope.is_of_team(),
         may_be_repeated: groups.count() > 1 || groups.serving.nodes.len() > 1 || has_slaves,
         kind,
         code,
@@ -209,37 +214,39 @@ fn white_list_of(header: &GlobalWhiteAddresses<'_>) -> Result<AclEdit, RefusalRe
 /// The body of the answer to a request that changes nothing. It is empty if nothing is found.
 fn read(request: &Request<'_>, scope: &RocketmqScope<'_, '_>) -> Result<Vec<u8>, RocketmqError> {
     let (fields, names, topology) = (&request.command.ext, scope.cx.names, scope.cx.topology);
+    let team = Team(scope.is_of_team().then_some(names));
+    let users = || topology.users().filter(|user| team.has(user));
+    let find = |name: &str| AclSubject::find(scope_of(names, name), name);
     // The cost is known before any entry is copied.
     let subjects = |is_wanted: &dyn Fn(&UserSpec) -> bool| {
-        let users: Vec<_> = topology.users().filter(|user| is_wanted(user)).collect();
+        let users: Vec<_> = users().filter(|user| is_wanted(user)).collect();
         let entries = users
             .iter()
-            .map(|user| names.access(&user.name).rules().len());
+            .map(|user| scope_of(names, &user.name).access(&user.name).rules().len());
         if entries.sum::<usize>() > LISTED_ENTRIES_MAX {
             let remark = format!("more than {LISTED_ENTRIES_MAX} entries: ask for fewer users");
             return Err(RocketmqError::new(ResponseCode::SystemError, remark)
                 .at(Limit::fixed("ACL entries in one list")));
         }
-        Ok(users
-            .into_iter()
-            .map(|user| AclSubject::find(names, &user.name)))
+        Ok(users.into_iter().map(|user| find(&user.name)))
     };
     let body = match request.code {
         RequestCode::AuthGetUser => {
             let name = named_user(request, User::parse(fields)?.username.map(Into::into))?;
-            topology.user(&name).map(|user| to_vec(&user::info(user)))
+            topology
+                .user(&name)
+                .filter(|user| team.has(user))
+                .map(|user| to_vec(&user::info(user)))
         }
         RequestCode::AuthListUser => {
             let filter = UserFilter::parse(fields)?.filter.unwrap_or_default();
-            let users = topology
-                .users()
-                .filter(|user| user.name.contains(filter.trim()));
+            let users = users().filter(|user| user.name.contains(filter.trim()));
             let users: Vec<_> = users.map(|user| user::info(user)).collect();
             (!users.is_empty()).then(|| to_vec(&users))
         }
         RequestCode::AuthGetAcl => {
-            let subject = AclSubject::find(names, &subject_of(fields)?);
-            if subject.user.is_none() {
+            let subject = find(&subject_of(fields)?);
+            if !subject.user.as_ref().is_some_and(|user| team.has(user)) {
                 return Err(RocketmqError::new(ResponseCode::NoPermission, NO_SUBJECT));
             }
             policy::acl(&subject, "").map(|acl| to_vec(&acl))
@@ -255,7 +262,10 @@ fn read(request: &Request<'_>, scope: &RocketmqScope<'_, '_>) -> Result<Vec<u8>,
             (!found.is_empty()).then(|| to_vec(&found))
         }
         _ => Some(to_vec(&PlainAccounts {
-            global_white_addrs: white_list(topology).map(str::to_owned).collect(),
+            global_white_addrs: white_list(topology)
+                .filter(|_| team.0.is_none())
+                .map(str::to_owned)
+                .collect(),
             plain_access_configs: subjects(&|_| true)?
                 .filter_map(|one| account(&one))
                 .collect(),

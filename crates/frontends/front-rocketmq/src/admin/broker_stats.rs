@@ -42,7 +42,7 @@ fn find_stats<'s>(
     scope: &'s RocketmqScope<'_, '_>,
 ) -> Result<Option<&'s MessageHistory>, RocketmqError> {
     let traffic = &scope.shared.traffic.of(scope.caller.broker_group).topics;
-    let is_cluster = *scope.shared.settings.cluster == *key;
+    let is_cluster = *scope.shared.settings.cluster == *key && scope.sees_totals();
     let history = match name {
         "TOPIC_PUT_NUMS" | "TOPIC_PUT_SIZE" => {
             let topic = find_topic(key, scope)?;

@@ -14,7 +14,7 @@ use super::delay_survey::WaitingMessages;
 use crate::connection::{Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::pending::IN_FLIGHT_MAX;
-use crate::traffic::{TrafficCounts, WINDOWS_S};
+use crate::traffic::{Traffic, TrafficCounts, WINDOWS_S};
 
 /// Entries that measure work which Apache's broker does after it has confirmed a message, or while it holds a lock.
 /// Here, a confirmed message is already synced, and in its queue or in the timer wheel.
@@ -37,18 +37,22 @@ pub(super) fn answer(
 ) {
     let (group, now) = (scope.caller.broker_group, scope.cx.now);
     scope.shared.traffic.of_mut(group).advance(now);
-    let mut table = scope.shared.runtime_table(group, now);
+    let (sees_totals, traffic) = (scope.sees_totals(), scope.shared.traffic.of(group));
+    let hidden = (!sees_totals).then(|| traffic.without_counts());
+    let mut table = scope
+        .shared
+        .runtime_table(hidden.as_ref().unwrap_or(traffic), now);
     let oldest = figures.oldest_time.map_or(-1, |time| time.0 as i64);
     table.insert("earliestMessageTimeStamp".to_owned(), oldest.to_string());
     for (name, number) in [
         ("commitLogMinOffset", figures.messages.start.as_u64()),
         ("commitLogMaxOffset", figures.messages.end.as_u64()),
-        ("timerCongestNum", waiting.timers),
+        ("timerCongestNum", waiting.timers * u64::from(sees_totals)),
         ("timerReadBehind", figures.overdue_ms / 1000),
     ] {
         table.insert(name.to_owned(), number.to_string());
     }
-    let fired = figures.fired_per_second * u64::from(group == BrokerGroup::FIRST);
+    let fired = figures.fired_per_second * u64::from(sees_totals && group == BrokerGroup::FIRST);
     table.insert("timerDequeueTps".to_owned(), format!("{fired}.0"));
     for (level, offsets) in &waiting.levels {
         let value = format!("{},{}", offsets.start, offsets.end);
@@ -58,8 +62,7 @@ pub(super) fn answer(
 }
 
 impl RocketmqCoordinator {
-    fn runtime_table(&self, group: BrokerGroup, now: Millis) -> BTreeMap<String, String> {
-        let traffic = self.traffic.of(group);
+    fn runtime_table(&self, traffic: &Traffic, now: Millis) -> BTreeMap<String, String> {
         let (total, today, yesterday) = (traffic.total(), traffic.today(), traffic.yesterday());
         let published = |counts: &TrafficCounts| counts.clients.published;
         let transferred = |counts: &TrafficCounts| counts.clients.deliveries.delivered;

@@ -58,7 +58,7 @@ pub fn consume_stats(
         .map(str::to_owned)
         .collect();
     let names_topics = !named.is_empty();
-    let online = scope.shared.clients.consumer_group(name);
+    let online = scope.shared.clients.consumer_group(&scope.key(name));
     let wants = |topic: &str| {
         header.topic_list.is_some()
             || online.is_none_or(|group| {
@@ -155,6 +155,7 @@ pub fn consumers_body(
     scope: &RocketmqScope<'_, '_>,
 ) -> Vec<u8> {
     let online = scope.shared.clients.consumer_groups();
+    let online = scope.shared.vhosts.only(scope.cx.names.namespace(), online);
     let online = online.filter(|(_, group)| group.subscriptions.contains_key(topic));
     let mut names = BTreeSet::from_iter(online.map(|(name, _)| name));
     names.extend(rows.iter().filter_map(|it| it.cursor.map(|_| &*it.group)));

@@ -32,7 +32,7 @@ impl RocketmqClient {
 
 impl RocketmqClients {
     pub(super) fn consumer_bytes(&self, heartbeat: &HeartbeatData, data: &ConsumerData) -> usize {
-        let group = self.consumer_group(&data.group_name);
+        let group = self.consumers.get(&*data.group_name);
         let one = |it: &SubscriptionData| {
             let known = group.and_then(|group| group.subscriptions.get(it.topic.as_str()));
             let known = known.filter(|known| known.data.sub_string == it.sub_string);
@@ -72,13 +72,13 @@ impl RocketmqClients {
     /// What a heartbeat adds to the charges of its connection. One that repeats the last adds nothing.
     pub(super) fn growth_bytes(&self, session: SessionId, heartbeat: &HeartbeatData) -> usize {
         let consumed = heartbeat.consumer_data_set.iter().map(|data| {
-            let members = self.consumer_group(&data.group_name).map(|it| &it.members);
+            let members = self.consumers.get(&*data.group_name).map(|it| &it.members);
             (members, self.consumer_bytes(heartbeat, data))
         });
         let produced = heartbeat.producer_data_set.iter();
         let produced = produced.map(|data| {
             (
-                self.producer_group(&data.group_name),
+                self.producers.get(&*data.group_name),
                 member_bytes(heartbeat),
             )
         });

@@ -21,7 +21,7 @@ use remoting::message::OffsetMessageId;
 use remoting::{RequestCode, ResponseCode, Version};
 
 use super::calls::{CallOrigin, CallOutcome, CallPurpose};
-use super::{RocketmqClients, once_each};
+use super::once_each;
 use crate::connection::{Request, Responder, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
@@ -113,7 +113,7 @@ pub fn running_info(
     let responder = request.responder;
     let group: &str = &header.consumer_group;
     scope.authorize(Action::Read, Resource::Group(group))?;
-    let session = member(group, &header.client_id, &scope.shared.clients)?;
+    let session = member(group, &header.client_id, scope)?;
     let forward = ForwardedCall {
         group: group.into(),
         client_id: header.client_id.as_ref().into(),
@@ -153,7 +153,7 @@ pub fn consume_directly(
     let group: &str = &header.consumer_group;
     scope.authorize(Action::Read, Resource::Group(group))?;
     let client_id = header.client_id.as_deref().unwrap_or_default();
-    let session = member(group, client_id, &scope.shared.clients)?;
+    let session = member(group, client_id, scope)?;
     let id = header.msg_id.as_deref().unwrap_or_default();
     let message = (id.parse::<OffsetMessageId>().ok())
         .and_then(|id| MessageRef::from_u64(u64::try_from(id.physical_offset).ok()?))
@@ -268,10 +268,14 @@ pub fn consumer_status(
     let group: &str = &header.group;
     scope.authorize(Action::Read, Resource::Group(group))?;
     let named = header.client_addr.as_deref().unwrap_or_default();
-    let members = scope.shared.clients.consumer_group(group).ok_or_else(|| {
-        let remark = format!("No Any Consumer online in the consumer group: [{group}]");
-        RocketmqError::new(ResponseCode::SystemError, remark)
-    })?;
+    let members = scope
+        .shared
+        .clients
+        .consumer_group(&scope.key(group))
+        .ok_or_else(|| {
+            let remark = format!("No Any Consumer online in the consumer group: [{group}]");
+            RocketmqError::new(ResponseCode::SystemError, remark)
+        })?;
     let mut left = BTreeMap::new();
     for (session, client) in once_each(&members.members) {
         check_release(&client.id, client.version)?;
@@ -315,9 +319,9 @@ pub fn consumer_status(
 fn member(
     group: &str,
     client_id: &str,
-    clients: &RocketmqClients,
+    scope: &RocketmqScope<'_, '_>,
 ) -> Result<SessionId, RocketmqError> {
-    let members = clients.consumer_group(group);
+    let members = scope.shared.clients.consumer_group(&scope.key(group));
     let (session, client) = members
         .and_then(|members| members.member(client_id))
         .ok_or_else(|| not_online(group, client_id))?;

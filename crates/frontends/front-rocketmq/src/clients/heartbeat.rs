@@ -10,8 +10,8 @@ use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
 use gateway::frontend::Context;
 use remoting::body::{
-    CheckClientBody, Connection, ConsumerConnection, ConsumerData, ConsumerIdList, HeartbeatData,
-    LockBatchBody, LockBatchResponse, ProducerConnection, ProducerInfo, ProducerTable, to_vec,
+    CheckClientBody, Connection, ConsumerConnection, ConsumerIdList, HeartbeatData, LockBatchBody,
+    LockBatchResponse, ProducerConnection, ProducerInfo, ProducerTable, to_vec,
 };
 use remoting::header::Header;
 use remoting::header::client::{ConsumerGroup, HeartbeatResponse, ProducerGroup, UnregisterClient};
@@ -32,7 +32,20 @@ pub fn heartbeat(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let responder = request.responder;
-    let heartbeat: HeartbeatData = request.body()?;
+    let mut heartbeat: HeartbeatData = request.body()?;
+    let consumed = heartbeat
+        .consumer_data_set
+        .iter_mut()
+        .map(|it| &mut it.group_name);
+    let produced = heartbeat
+        .producer_data_set
+        .iter_mut()
+        .map(|it| &mut it.group_name);
+    for name in consumed.chain(produced) {
+        let key = scope.key(name).to_string();
+        *name = key;
+    }
+    let keys = scope.shared.vhosts;
     let clients = &scope.shared.clients;
     clients
         .check_room(responder.session, &heartbeat)
@@ -43,7 +56,7 @@ pub fn heartbeat(
     }
     let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
     for data in &heartbeat.consumer_data_set {
-        if prepare_group(request, data, scope)? {
+        if prepare_group(request, keys.split(&data.group_name).1, scope)? {
             accepted.push(data);
         }
     }
@@ -77,15 +90,18 @@ pub fn heartbeat(
         (scope.shared.clients).charge_consumer((responder.session, holder), &heartbeat, data);
     }
     for data in &heartbeat.producer_data_set {
-        if group::is_too_long(&data.group_name) {
+        let (_, name) = keys.split(&data.group_name);
+        if group::is_too_long(name) {
             scope.cx.topology.limit_met(responder.session, Limit::NAME);
         }
-        if !group::is_legal(&data.group_name) {
+        if !group::is_legal(name) {
             continue;
         }
+        let id = scope.key(&heartbeat.client_id);
         let clients = &mut scope.shared.clients;
         let member = client.charged(holder, member_bytes(&heartbeat));
         clients.register_producer(&data.group_name, responder.session, member);
+        clients.set_producer(responder.session, &id, scope.caller.identity.user_name());
     }
     // Members that must release queues are notified before the new member may lock them, as in
     // Apache.
@@ -102,10 +118,9 @@ pub fn heartbeat(
 /// A group that cannot be created is skipped, as in Apache.
 fn prepare_group(
     request: &Request<'_>,
-    data: &ConsumerData,
+    name: &str,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<bool, RequestError> {
-    let name = &data.group_name;
     let resource = Resource::Group(name);
     if scope.authorize(Action::Read, resource).is_err() {
         return Ok(false);
@@ -140,7 +155,8 @@ pub fn unregister(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = UnregisterClient::parse(&request.command.ext)?;
-    let (producer, consumer) = (&header.producer_group, &header.consumer_group);
+    let [producer, consumer] = [&header.producer_group, &header.consumer_group]
+        .map(|name| name.as_deref().map(|name| scope.key(name)));
     scope.shared.clients.unregister(
         request.responder.session,
         producer.as_deref(),
@@ -173,10 +189,12 @@ pub fn consumer_list(
     let header = ConsumerGroup::parse(&request.command.ext)?;
     scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
     let clients = &scope.shared.clients;
-    let consumer_id_list = clients.member_ids(&header.consumer_group).ok_or_else(|| {
-        let remark = format!("no consumer for this group, {}", header.consumer_group);
-        RocketmqError::new(ResponseCode::SystemError, remark)
-    })?;
+    let consumer_id_list = clients
+        .member_ids(&scope.key(&header.consumer_group))
+        .ok_or_else(|| {
+            let remark = format!("no consumer for this group, {}", header.consumer_group);
+            RocketmqError::new(ResponseCode::SystemError, remark)
+        })?;
     request.answer(&ConsumerIdList { consumer_id_list }, scope)
 }
 
@@ -189,7 +207,7 @@ pub fn consumer_connections(
     scope.authorize(Action::Read, Resource::Group(&header.consumer_group))?;
     let clients = &scope.shared.clients;
     let group = clients
-        .consumer_group(&header.consumer_group)
+        .consumer_group(&scope.key(&header.consumer_group))
         .ok_or_else(|| {
             let remark = format!("the consumer group[{}] not online", header.consumer_group);
             RocketmqError::new(ResponseCode::ConsumerNotOnline, remark)
@@ -221,7 +239,7 @@ pub fn producer_connections(
     let header = ProducerGroup::parse(&request.command.ext)?;
     let clients = &scope.shared.clients;
     let members = clients
-        .producer_group(&header.producer_group)
+        .producer_group(&scope.key(&header.producer_group))
         .filter(|members| {
             members
                 .values()
@@ -253,6 +271,7 @@ pub fn all_producers(
         version: client.version.0,
     };
     let groups = scope.shared.clients.producer_groups();
+    let groups = scope.shared.vhosts.only(scope.cx.names.namespace(), groups);
     let groups = groups.filter_map(|(name, members)| {
         let members = once_each(members).filter(|(_, it)| sees_client(scope.caller, it, scope.cx));
         let members = Vec::from_iter(members.map(|(_, client)| info(client)));
@@ -277,6 +296,7 @@ pub fn lock_queues(
         mq_set,
         ..
     } = body;
+    let group = scope.key(&consumer_group);
     let client = LockClient {
         id: &client_id,
         user: &scope.caller.identity.user_name(),
@@ -285,7 +305,7 @@ pub fn lock_queues(
         .into_iter()
         .filter(|mq| {
             scope.shared.locks.lock(
-                &consumer_group,
+                &group,
                 &mq.topic,
                 (scope.caller.broker_group, mq.queue_id),
                 client,
@@ -296,14 +316,14 @@ pub fn lock_queues(
     let body = LockBatchResponse {
         lock_ok_mq_set: held,
     };
-    let (group, responder) = (&consumer_group, request.responder);
+    let responder = request.responder;
     if std::mem::take(&mut scope.shared.locks.has_met_limit) {
         scope
             .cx
             .topology
             .limit_met(responder.session, Limit::fixed("queue locks of one user"));
     }
-    (scope.shared).answer_when_locked(group, responder, to_vec(&body), scope.cx);
+    (scope.shared).answer_when_locked(&group, responder, to_vec(&body), scope.cx);
     Ok(())
 }
 
@@ -314,9 +334,10 @@ pub fn unlock_queues(
 ) -> Result<(), RequestError> {
     let body: LockBatchBody = request.body()?;
     scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
+    let group = scope.key(&body.consumer_group);
     for mq in &body.mq_set {
         scope.shared.locks.unlock(
-            &body.consumer_group,
+            &group,
             &mq.topic,
             (scope.caller.broker_group, mq.queue_id),
             &body.client_id,
@@ -328,19 +349,21 @@ pub fn unlock_queues(
 impl RocketmqCoordinator {
     /// Sends request 40 once for each group that changed in this batch.
     pub fn notify_changed_groups(&mut self, cx: &mut Context<'_>) {
-        for name in self.clients.take_changed() {
+        for key in self.clients.take_changed() {
+            let (namespace, name) = self.vhosts.split(&key);
             let wants = cx
-                .names
-                .group(&name)
+                .topology
+                .scope(namespace)
+                .group(name)
                 .is_none_or(|group| self.configs.of(group).notify_consumer_ids_changed_enable);
-            let Some(group) = self.clients.consumer_group(&name) else {
+            let Some(group) = self.clients.consumers.get(&key) else {
                 continue;
             };
             if !wants || group.is_broadcasting() {
                 continue;
             }
             let header = ConsumerGroup {
-                consumer_group: (&*name).into(),
+                consumer_group: name.into(),
             };
             for session in group.members.keys() {
                 let code = RequestCode::NotifyConsumerIdsChanged;

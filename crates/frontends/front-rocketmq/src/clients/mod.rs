@@ -13,6 +13,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use broker::id::SessionId;
 use broker::memory::MemoryCharge;
@@ -27,6 +28,7 @@ use remoting::{Language, Version};
 
 use crate::consume::selection::Selection;
 use crate::soft_state::UnsavedNames;
+use crate::vhost_keys::VhostKey;
 use memberships::Memberships;
 use remembered::RememberedGroup;
 
@@ -115,6 +117,7 @@ impl ConsumerGroupInfo {
     }
 }
 
+/// Groups and client ids are [keys](crate::vhost_keys), also in the heartbeats that it gets.
 #[derive(Debug, Default)]
 pub struct RocketmqClients {
     pub(crate) consumers: BTreeMap<Box<str>, ConsumerGroupInfo>,
@@ -127,12 +130,15 @@ pub struct RocketmqClients {
 }
 
 impl RocketmqClients {
-    pub fn consumer_group(&self, group: &str) -> Option<&ConsumerGroupInfo> {
-        self.consumers.get(group)
+    pub fn consumer_group(&self, group: &VhostKey<'_>) -> Option<&ConsumerGroupInfo> {
+        self.consumers.get(&**group)
     }
 
-    pub fn producer_group(&self, group: &str) -> Option<&BTreeMap<SessionId, RocketmqClient>> {
-        self.producers.get(group)
+    pub fn producer_group(
+        &self,
+        group: &VhostKey<'_>,
+    ) -> Option<&BTreeMap<SessionId, RocketmqClient>> {
+        self.producers.get(&**group)
     }
 
     pub fn producer_groups(
@@ -181,8 +187,6 @@ impl RocketmqClients {
 
     /// Registers a producer.
     pub fn register_producer(&mut self, group: &str, session: SessionId, client: RocketmqClient) {
-        let id = client.id.clone();
-        let user = client.user.as_ref().map(|user| user.id().clone());
         let before = match self.producers.get_mut(group) {
             Some(members) => members.insert(session, client),
             None => {
@@ -194,12 +198,15 @@ impl RocketmqClients {
         if before.is_none() {
             self.memberships.join(session);
         }
-        self.memberships
-            .set_producer(session, &id, user.unwrap_or_default());
+    }
+
+    /// Sets the client id for the replies to a registered producer.
+    pub fn set_producer(&mut self, session: SessionId, client_id: &VhostKey<'_>, user: Arc<str>) {
+        self.memberships.set_producer(session, client_id, user);
     }
 
     /// The connection for replies to this producer.
-    pub fn producer(&self, client_id: &str) -> Option<SessionId> {
+    pub fn producer(&self, client_id: &VhostKey<'_>) -> Option<SessionId> {
         self.memberships.producer(client_id)
     }
 
@@ -282,7 +289,7 @@ impl RocketmqClients {
 
     /// Compiles the filters of a group while the share of this turn lasts. Each further one waits for its first pull.
     fn compile_filters(&self, group: &str, cx: &Context<'_>) {
-        let group = self.consumer_group(group).into_iter();
+        let group = self.consumers.get(group).into_iter();
         let subscriptions = group.flat_map(|group| group.subscriptions.values());
         for subscription in subscriptions.take_while(|_| !cx.is_turn_over()) {
             subscription.selection(cx.topology.work());

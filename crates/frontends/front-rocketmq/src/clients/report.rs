@@ -3,34 +3,55 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use broker::id::SessionId;
-use gateway::report::{GroupMemberReport, GroupReport, SubscriptionReport};
+use broker::id::{NamespaceId, SessionId};
+use gateway::report::{GroupMemberReport, GroupName, GroupReport, SubscriptionReport};
 use remoting::Version;
 use remoting::body::ConsumeType;
 
 use super::{ConsumerGroupInfo, GroupSubscription, RocketmqClient, RocketmqClients, once_each};
 use crate::consume::selection::is_of_tags;
+use crate::vhost_keys::VhostKeys;
 
 impl RocketmqClients {
-    /// Sorted by name, after `last`.
-    pub fn reports(&self, last: Option<&str>) -> impl Iterator<Item = GroupReport> + '_ {
-        let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let groups = self.consumers.range::<str, _>((from, Bound::Unbounded));
+    /// The consumer groups of one virtual host or of all, after `last`.
+    pub fn reports(
+        &self,
+        keys: VhostKeys,
+        only: Option<NamespaceId>,
+        last: Option<&GroupName>,
+    ) -> impl Iterator<Item = GroupReport> {
+        let groups = after(&self.consumers, keys, last);
+        let groups =
+            groups.filter(move |((namespace, _), _)| only.is_none_or(|it| it == *namespace));
         groups.map(|(name, group)| report(name, group))
     }
 
-    /// The same for the groups of producers.
-    pub fn producer_reports(&self, last: Option<&str>) -> impl Iterator<Item = GroupReport> + '_ {
-        let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let groups = self.producers.range::<str, _>((from, Bound::Unbounded));
-        groups.map(|(name, members)| GroupReport {
-            name: name.clone(),
+    /// The producer groups of all virtual hosts, after `last`.
+    pub fn producer_reports(
+        &self,
+        keys: VhostKeys,
+        last: Option<&GroupName>,
+    ) -> impl Iterator<Item = GroupReport> {
+        after(&self.producers, keys, last).map(|((namespace, name), members)| GroupReport {
+            namespace,
+            name: name.into(),
             members: member_reports(members),
             is_broadcasting: false,
             consume_mode: None,
             subscriptions: Vec::new(),
         })
     }
+}
+
+fn after<'t, T>(
+    groups: &'t BTreeMap<Box<str>, T>,
+    keys: VhostKeys,
+    last: Option<&GroupName>,
+) -> impl Iterator<Item = ((NamespaceId, &'t str), &'t T)> + use<'t, T> {
+    let last = last.map(|(namespace, name)| keys.key(*namespace, name));
+    let from = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+    let groups = groups.range::<str, _>((from, Bound::Unbounded));
+    groups.map(move |(key, group)| (keys.split(key), group))
 }
 
 fn member_reports(members: &BTreeMap<SessionId, RocketmqClient>) -> Vec<GroupMemberReport> {
@@ -43,9 +64,10 @@ fn member_reports(members: &BTreeMap<SessionId, RocketmqClient>) -> Vec<GroupMem
     reports.collect()
 }
 
-fn report(name: &str, group: &ConsumerGroupInfo) -> GroupReport {
+fn report((namespace, name): (NamespaceId, &str), group: &ConsumerGroupInfo) -> GroupReport {
     let subscriptions = group.subscriptions.iter();
     GroupReport {
+        namespace,
         name: name.into(),
         members: member_reports(&group.members),
         consume_mode: group.consume_type.map(|it| match it {

@@ -88,7 +88,10 @@ impl ConnectionParts {
             return;
         }
         let user = scope.shared.connections.user(scope.caller.session);
-        let room = scope.shared.changes.check_room(&prerequisite.key, &user);
+        let room = scope
+            .shared
+            .changes
+            .check_room(&prerequisite.key, &user, scope.cx);
         match room.and_then(|()| Ok(prerequisite.for_user(scope.caller.rights(), scope.cx)?)) {
             Ok(permit) => {
                 let waiter = ChangeWaiter::Retry(deferred);

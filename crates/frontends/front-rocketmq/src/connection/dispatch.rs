@@ -67,6 +67,7 @@ impl ConnectionParts {
         command: &CommandRef<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        scope.enter(scope.shared.vhosts.usual);
         if command.is_response() {
             scope
                 .shared
@@ -162,7 +163,7 @@ impl ConnectionParts {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let responder = Responder {
-            identity: scope.caller.identity.current(),
+            identity: scope.caller.identity.current_in(scope.cx),
             ..responder
         };
         let result = match command.request_code() {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::id::SessionId;
+use broker::id::{NamespaceId, SessionId};
 use gateway::access::{ANONYMOUS, Access, Credentials, Denied, User, UserKind};
 use gateway::frontend::{Context, Peer};
 use gateway::guard::Rights;
@@ -17,12 +17,23 @@ use crate::settings::RocketmqSettings;
 /// Users that may sign requests on one connection.
 const SIGNERS_MAX: usize = 1024;
 
-/// The user and the code of a request. Others may be signed before it continues.
+/// The user, the code and the virtual host of a request. Others may be signed before it continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RequestIdentity {
     /// The place of its user among the signers of the connection, counted from 1. 0 without a signature.
     pub(super) signer: u16,
     code: i16,
+    pub namespace: NamespaceId,
+}
+
+impl RequestIdentity {
+    /// For the broker's own work.
+    pub fn without_user(namespace: NamespaceId) -> RequestIdentity {
+        RequestIdentity {
+            namespace,
+            ..RequestIdentity::default()
+        }
+    }
 }
 
 pub struct ClientIdentity {
@@ -173,6 +184,14 @@ impl ClientIdentity {
         self.current
     }
 
+    /// The current request, which works in the virtual host of `cx`.
+    pub fn current_in(&self, cx: &Context<'_>) -> RequestIdentity {
+        RequestIdentity {
+            namespace: cx.names.namespace(),
+            ..self.current
+        }
+    }
+
     /// Makes a request the current one.
     #[inline]
     pub fn continue_as(&mut self, request: RequestIdentity) {
@@ -243,7 +262,11 @@ impl ClientIdentity {
         };
         // No request that needs a right has a larger code.
         let code = i16::try_from(command.code).unwrap_or(0);
-        self.continue_as(RequestIdentity { signer, code });
+        self.continue_as(RequestIdentity {
+            signer,
+            code,
+            ..self.current
+        });
         self.was_anonymous |= signer == 0;
         self.is_authenticated = true;
         Ok(())

@@ -14,6 +14,7 @@ mod input;
 mod proxied;
 mod refused_change;
 mod responder;
+pub(crate) mod vhost;
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use gateway::clock::SteadyTime;
 use gateway::frontend::{Alarms, Context, Peer};
 use gateway::guard::{Exception, PermitSource, PermittedCommand};
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
-use gateway::shell::{CloseReason, Connection, Input, Signal};
+use gateway::shell::{CloseReason, Connection, Input, ShellState, Signal};
 
 use crate::consume::RocketmqConsumer;
 use crate::coordinator::RocketmqCoordinator;
@@ -55,11 +56,16 @@ pub(crate) struct RocketmqScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub caller: &'a mut RocketmqCaller,
     pub shared: &'a mut RocketmqCoordinator,
-    /// While an alarm is raised, sends are refused.
-    pub alarms: Alarms,
+    pub state: &'a ShellState,
 }
 
 impl<'c> RocketmqScope<'_, 'c> {
+    /// While an alarm is raised, sends are refused.
+    #[inline]
+    pub fn alarms(&self) -> Alarms {
+        self.state.alarms(self.cx)
+    }
+
     /// A consumer group, which is created on first use if the settings allow that.
     #[inline]
     pub fn group(&self, name: &str) -> Result<&'c Arc<ConsumerGroup>, RequestError> {
@@ -269,7 +275,7 @@ impl ConnectionParts {
     fn continue_sends(&mut self, scope: &mut RocketmqScope<'_, '_>) {
         let mut sends = self.producer.continue_held(scope);
         while let Some(send) = sends.pop_front() {
-            scope.caller.continue_request(send.responder);
+            scope.continue_request(send.responder);
             self.handle_again(send.responder, &send.frame, Vec::new(), scope);
             if !sends.is_empty() && (self.producer.is_held() || scope.cx.is_turn_over()) {
                 return self.producer.hold_sends(sends, scope);

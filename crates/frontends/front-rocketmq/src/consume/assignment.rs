@@ -12,7 +12,6 @@ use remoting::body::{
 };
 
 use super::pop::modes;
-use crate::clients::RocketmqClients;
 use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
@@ -72,7 +71,7 @@ pub fn query_assignment(
         },
         mode: Some(shares.map_or(AssignmentMode::Pull, |_| AssignmentMode::Pop)),
     };
-    let own = queues.and_then(|queues| assigned(&body, &queues, shares, &scope.shared.clients));
+    let own = queues.and_then(|queues| assigned(&body, &queues, shares, scope));
     let response = QueryAssignmentResponse {
         message_queue_assignments: own.map(|own| own.into_iter().map(assignment).collect()),
     };
@@ -84,7 +83,11 @@ fn readable_queues<'s>(
     name: &str,
     scope: &'s RocketmqScope<'_, '_>,
 ) -> Option<Vec<(&'s str, u32)>> {
-    let mut queues = scope.shared.foreign_queues(name)?;
+    let mut queues = if scope.is_of_team() {
+        Vec::new()
+    } else {
+        scope.shared.foreign_queues(name)?
+    };
     let TopicLookup::Topic(address, _) = topic::find(scope.cx.names, name) else {
         return Some(queues).filter(|queues| !queues.is_empty());
     };
@@ -105,13 +108,16 @@ fn assigned<'s>(
     body: &QueryAssignmentBody,
     queues: &[(&'s str, u32)],
     pop_shares: Option<i32>,
-    clients: &RocketmqClients,
+    scope: &RocketmqScope<'_, '_>,
 ) -> Option<Vec<(&'s str, i32)>> {
     let named = |(broker, queue): &(&'s str, u32)| (*broker, *queue as i32);
     if body.message_model? == MessageModel::Broadcasting {
         return Some(queues.iter().map(named).collect());
     }
-    let ids = clients.member_ids(&body.consumer_group)?;
+    let ids = scope
+        .shared
+        .clients
+        .member_ids(&scope.key(&body.consumer_group))?;
     let strategy = AllocationStrategy::named(&body.strategy_name)?;
     let (count, members) = (queues.len() as u32, ids.len() as u32);
     let allocate = |member| strategy.allocate(count, member, members);

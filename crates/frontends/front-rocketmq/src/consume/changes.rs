@@ -108,7 +108,7 @@ impl RocketmqFrontend {
         });
         for (take, responder, source) in Vec::from_iter(concerned) {
             self.with(responder.session, cx, |_, scope| {
-                scope.caller.continue_request(responder);
+                scope.continue_request(responder);
                 if current_source(responder, source, scope) != Ok(source) {
                     let cancel = SessionCommand::CancelTake { take, source };
                     scope.cx.commands.push(responder.session, cancel);
@@ -126,7 +126,7 @@ impl RocketmqFrontend {
         let concerned = pulls.filter(|(_, responder, _)| sessions.contains(&responder.session));
         for (token, responder, source) in Vec::from_iter(concerned) {
             self.with(responder.session, cx, |_, scope| {
-                scope.caller.continue_request(responder);
+                scope.continue_request(responder);
                 if let Err(refused) = current_source(responder, source, scope) {
                     scope.shared.pending.take(token);
                     refuse(responder, &refused, scope.cx);

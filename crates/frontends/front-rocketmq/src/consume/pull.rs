@@ -24,7 +24,7 @@ use super::filter_charges::FilterCharge;
 use super::selection::Selection;
 use super::{RocketmqConsumer, delivery, offset, pop, selection, slave_reads};
 use crate::broker_groups::MASTER;
-use crate::clients::RocketmqClients;
+use crate::clients::ConsumerGroupInfo;
 use crate::connection::{Request, Responder, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -88,9 +88,9 @@ impl PullRequest {
     }
 
     /// Whether the group's subscription has changed since the pull began.
-    fn is_outdated(&self, clients: &RocketmqClients) -> bool {
+    fn is_outdated(&self, scope: &RocketmqScope<'_, '_>) -> bool {
         self.subscriber.as_ref().is_some_and(|(group, version)| {
-            let group = clients.subscribed_group(group);
+            let group = scope.shared.clients.subscribed_group(&scope.key(group));
             let known = group.and_then(|group| group.subscriptions.get(&*self.topic));
             known.is_some_and(|known| known.data.sub_version != *version)
         })
@@ -134,7 +134,7 @@ impl RocketmqConsumer {
             }
             return;
         }
-        if pull.is_held && result.messages.is_empty() && pull.is_outdated(&scope.shared.clients) {
+        if pull.is_held && result.messages.is_empty() && pull.is_outdated(scope) {
             // Messages skipped so far may match the new subscription.
             let again = ReadResult {
                 outcome: ReadOutcome::NoneMatched,
@@ -352,10 +352,11 @@ fn start_pull(
         let remark = pop::illegal_queue(header.queue_id, &header.topic, partitions.read);
         return Err(RocketmqError::invalid(responder.version, remark).into());
     };
+    let group_key = scope.key(group_name);
     let (selection, version) = selection(
         &header,
         config.consume_broadcast_enable,
-        &scope.shared.clients,
+        scope.shared.clients.subscribed_group(&group_key),
         scope.cx.topology.work(),
     )?;
     let charges = &mut scope.shared.filter_charges;
@@ -364,7 +365,7 @@ fn start_pull(
     scope
         .shared
         .clients
-        .note_pull(group_name, scope.caller.session);
+        .note_pull(&group_key, scope.caller.session);
     let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
     let readers = &mut scope.shared.readers;
     let reader = readers.pulled((group.id, partition), scope.caller.session, offset);
@@ -451,7 +452,7 @@ fn start_read(
 fn selection(
     header: &PullMessage<'_>,
     broadcast_enabled: bool,
-    clients: &RocketmqClients,
+    group: Option<&ConsumerGroupInfo>,
     work: &WorkAccount,
 ) -> Result<(Selection, Option<i64>), RocketmqError> {
     let expression_type = header.expression_type.as_deref();
@@ -464,9 +465,7 @@ fn selection(
     }
     let not_exist =
         |remark: &'static str| RocketmqError::new(ResponseCode::SubscriptionNotExist, remark);
-    let group = clients
-        .subscribed_group(&header.consumer_group)
-        .ok_or_else(|| not_exist("the consumer's group info not exist"))?;
+    let group = group.ok_or_else(|| not_exist("the consumer's group info not exist"))?;
     if group.is_broadcasting() && !broadcast_enabled {
         let remark = format!(
             "the consumer group[{}] can not consume by broadcast way",

@@ -304,6 +304,7 @@ pub fn move_offsets(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RocketmqError> {
     let moved = MovedOffsets {
+        namespace: scope.cx.names.namespace(),
         offsets: reset.targets()?,
         group: reset.group_name,
         topic: reset.topic,
@@ -376,7 +377,10 @@ impl RocketmqCoordinator {
         {
             return Err(RocketmqError::busy("queues with a pending offset reset"));
         }
-        let Some(members) = self.clients.consumer_group(&moved.group) else {
+        let Some(members) = self
+            .clients
+            .consumer_group(&self.vhosts.key(moved.namespace, &moved.group))
+        else {
             // A new member asks for its start offset.
             return Ok(());
         };
@@ -414,7 +418,9 @@ impl RocketmqCoordinator {
             offset_table: moved.offsets.iter().map(row).collect(),
         };
         let table = to_vec(&body);
-        let members = self.clients.consumer_group(&moved.group);
+        let members = self
+            .clients
+            .consumer_group(&self.vhosts.key(moved.namespace, &moved.group));
         for (session, client) in members.iter().flat_map(|group| once_each(&group.members)) {
             // The group is not enough to learn the name of a topic.
             let rights = Rights::rocketmq(client.user.clone(), *session, client.address.ip());
@@ -442,7 +448,8 @@ impl RocketmqCoordinator {
         }
         let groups = self.clients.consumer_groups();
         let online: BTreeSet<ConsumerGroupId> = groups
-            .filter_map(|(name, _)| Some(cx.names.group(name)?.id))
+            .map(|(key, _)| self.vhosts.split(key))
+            .filter_map(|(namespace, name)| Some(cx.topology.scope(namespace).group(name)?.id))
             .collect();
         self.resets.retain(|group, _| online.contains(&group));
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use broker::id::{BrokerGroup, SessionId, Token};
+use broker::id::{BrokerGroup, NamespaceId, SessionId, Token};
 use broker::refusal::Refusal;
 use broker::shared_table::TableUsage;
 use broker::topology::{ConsumerGroup, ConsumerGroupSpec, TopologyChange, TopologyScope};
@@ -14,7 +14,7 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group::{PREDEFINED, TRANSACTION_GROUP, is_legal, usual_config};
 use declarations::rocketmq::topic;
 use gateway::frontend::Context;
-use gateway::guard::{ChangePermit, Rights};
+use gateway::guard::{ChangePermit, Exception, Rights};
 use remoting::header::HeaderError;
 
 use super::RocketmqCoordinator;
@@ -63,6 +63,10 @@ impl Prerequisite {
         let resource = match &self.change {
             WantedChange::Topic { name, .. } => Resource::Address(name),
             WantedChange::Fixed(change) if let TopologyChange::SetGroup(spec) = &**change => {
+                // Only the send of a half message asks for it, after the check of its rights.
+                if *spec.name == *TRANSACTION_GROUP {
+                    return Ok(Exception::HalfMessages.permit_later());
+                }
                 Resource::Group(&spec.name)
             }
             WantedChange::Fixed(_) | WantedChange::Settings(_) => {
@@ -158,7 +162,14 @@ impl ChangeWaiter {
 #[derive(Debug)]
 pub struct PendingChange {
     pub wanted: PermittedChange,
+    pub namespace: NamespaceId,
     pub waiters: Vec<ChangeWaiter>,
+}
+
+impl PendingChange {
+    fn is_for(&self, key: &str, cx: &Context<'_>) -> bool {
+        self.namespace == cx.names.namespace() && *self.wanted.key == *key
+    }
 }
 
 /// Pending changes; the first one is in flight.
@@ -169,8 +180,8 @@ pub struct PendingChanges {
 
 impl PendingChanges {
     /// Whether [`PendingChanges::join`] is possible.
-    pub fn check_room(&self, key: &str, user: &str) -> Result<(), RocketmqError> {
-        let is_pending = || self.changes.iter().any(|known| *known.wanted.key == *key);
+    pub fn check_room(&self, key: &str, user: &str, cx: &Context<'_>) -> Result<(), RocketmqError> {
+        let is_pending = || self.changes.iter().any(|known| known.is_for(key, cx));
         if self.changes.has_room(user, CHANGES_MAX) || is_pending() {
             return Ok(());
         }
@@ -188,7 +199,7 @@ impl PendingChanges {
         let known = self
             .changes
             .iter_mut()
-            .find(|known| known.wanted.key == wanted.key);
+            .find(|known| known.is_for(&wanted.key, cx));
         match known {
             Some(known) => known.waiters.push(waiter),
             None => self.push(wanted, user, waiter, cx),
@@ -242,7 +253,11 @@ impl PendingChanges {
         cx: &mut Context<'_>,
     ) {
         let waiters = vec![waiter];
-        let pending = PendingChange { wanted, waiters };
+        let pending = PendingChange {
+            wanted,
+            namespace: cx.names.namespace(),
+            waiters,
+        };
         if self.changes.push(user, pending) {
             self.send_first(cx);
         }
@@ -257,9 +272,12 @@ impl PendingChanges {
 
     fn send_first(&mut self, cx: &mut Context<'_>) {
         if let Some(first) = self.changes.front() {
-            let change = first.wanted.change.resolve(cx.names);
+            let change = first
+                .wanted
+                .change
+                .resolve(cx.topology.scope(first.namespace));
             let permit = &first.wanted.permit;
-            let command = permit.command(Token(0), cx.names.namespace(), change);
+            let command = permit.command(Token(0), first.namespace, change);
             let requester = first.waiters.first().and_then(ChangeWaiter::session);
             cx.commands
                 .push(SETUP_SESSION, command.requested_by(requester));

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use broker::id::{MessageRef, Millis, PartitionId, Position, Token};
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::group::GroupConfigs;
-use declarations::rocketmq::topic;
 use gateway::clock::Clocks;
 use gateway::frontend::{Context, DiskUsage};
 use gateway::routing::Routing;
@@ -41,7 +40,8 @@ use crate::settings::RocketmqSettings;
 use crate::soft_state::SoftState;
 use crate::tools::ToolState;
 use crate::traffic::GroupTraffic;
-use crate::transaction::half_messages::HalfMessages;
+use crate::transaction::vhost_halves::VhostHalves;
+use crate::vhost_keys::VhostKeys;
 use creation::PendingChanges;
 use open_connections::OpenConnections;
 use pending::{PendingRequest, PendingRequests, RequestContinuation, RocketmqContinuation};
@@ -52,6 +52,7 @@ const LOG_LINES_MAX: usize = 100;
 
 pub(crate) struct RocketmqCoordinator {
     pub settings: Arc<RocketmqSettings>,
+    pub vhosts: VhostKeys,
     pub groups: BrokerGroups,
     pub slaves: SlaveProgress,
     pub registry: BrokerRegistry,
@@ -75,7 +76,7 @@ pub(crate) struct RocketmqCoordinator {
     pub locks: QueueLocks,
     pub readers: QueueReaders,
     pub meters: MessageMeters,
-    pub halves: HalfMessages,
+    pub halves: VhostHalves,
     pub unstored_copies: UnstoredCopies,
     pub queries: QueryReaders,
     pub tools: ToolState,
@@ -100,6 +101,7 @@ impl RocketmqCoordinator {
             connections: OpenConnections::new(&settings),
             groups: BrokerGroups::new(&settings),
             meters: MessageMeters::new(&settings),
+            vhosts: VhostKeys::default(),
             slaves: SlaveProgress::default(),
             registry: BrokerRegistry::default(),
             wanted_leader: None,
@@ -121,7 +123,7 @@ impl RocketmqCoordinator {
             configs: GroupConfigs::default(),
             locks: QueueLocks::default(),
             readers: QueueReaders::default(),
-            halves: HalfMessages::default(),
+            halves: VhostHalves::default(),
             unstored_copies: UnstoredCopies::default(),
             queries: QueryReaders::default(),
             tools: ToolState::default(),
@@ -148,7 +150,8 @@ impl RocketmqCoordinator {
             && let Some(half) = sent.take_half()
         {
             let position = at.map(|(_, position)| position).unwrap_or_default();
-            self.halves.add(position, message, *half);
+            let namespace = request.responder.identity.namespace;
+            self.halves.of_mut(namespace).add(position, message, *half);
         }
         Some(request)
     }
@@ -156,7 +159,7 @@ impl RocketmqCoordinator {
     /// Logs if topics have queues in broker groups that are not configured.
     pub fn warn_of_hidden_queues(&mut self, cx: &Context<'_>) {
         let configured = self.settings.broker_names().count();
-        let topics = topic::all(cx.names).map(|(address, _)| &address.spec);
+        let topics = cx.topology.all_addresses().map(|address| &address.spec);
         let mut hidden = topics.filter(|spec| spec.partitions_by_group().len() > configured);
         if let Some(first) = hidden.next() {
             self.add_log_line(format!(
@@ -193,6 +196,7 @@ impl RocketmqCoordinator {
         self.traffic.expire(cx.now, cx.topology.limits_met());
         self.catch_up.forget_readers();
         self.meters.forget_deleted(cx.topology);
+        self.unstored_copies.forget_stored();
         self.forget_resets(cx);
     }
 

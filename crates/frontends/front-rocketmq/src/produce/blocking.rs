@@ -4,10 +4,12 @@
 //! host it is stored until the [margin](broker::topology::NamespaceSpec::margin_bytes) is used. After a refusal, the
 //! consumer still has the message, and tries again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::refusal::Refusal;
 use declarations::rocketmq::error::RocketmqError;
@@ -18,7 +20,14 @@ use crate::connection::RocketmqScope;
 /// The bytes of the copies that consumers have asked for, and that are not stored yet. The broker counts only stored
 /// messages, and a request of 200 bytes copies a whole message.
 #[derive(Default)]
-pub struct UnstoredCopies(Arc<AtomicU64>);
+pub struct UnstoredCopies(BTreeMap<NamespaceId, Arc<AtomicU64>>);
+
+impl UnstoredCopies {
+    /// Drops the sums of the virtual hosts that have no such copy.
+    pub fn forget_stored(&mut self) {
+        self.0.retain(|_, sum| Arc::strong_count(sum) > 1);
+    }
+}
 
 /// Counts in [`UnstoredCopies`] until it is dropped.
 #[derive(Debug)]
@@ -46,7 +55,7 @@ pub fn margin_error(scope: &RocketmqScope<'_, '_>) -> Option<RocketmqError> {
 /// Admits the copy of a message that is sent back. `None` in a virtual host without a limit.
 pub fn admit_copy(
     bytes: usize,
-    scope: &RocketmqScope<'_, '_>,
+    scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<Option<UnstoredCopy>, RocketmqError> {
     let namespace = scope
         .cx
@@ -58,7 +67,12 @@ pub fn admit_copy(
     if let Some(refused) = margin_error(scope) {
         return Err(refused);
     }
-    let (sum, bytes) = (Arc::clone(&scope.shared.unstored_copies.0), bytes as u64);
+    let sum = scope
+        .shared
+        .unstored_copies
+        .0
+        .entry(scope.cx.names.namespace());
+    let (sum, bytes) = (Arc::clone(sum.or_default()), bytes as u64);
     if sum.load(Relaxed) >= margin_bytes {
         let remark = "too many retries at once for the max-stored-bytes of the virtual host";
         return Err(RocketmqError::new(ResponseCode::SystemBusy, remark).at(Limit::STORED_BYTES));
@@ -70,7 +84,7 @@ pub fn admit_copy(
 /// The refusal of a send during an alarm, in a full virtual host, or behind an overfull backlog.
 #[inline]
 pub fn blocked_error(scope: &RocketmqScope<'_, '_>) -> Option<RocketmqError> {
-    scope.alarms.any().then(|| cause_of_block(scope))
+    scope.alarms().any().then(|| cause_of_block(scope))
 }
 
 #[cold]
@@ -78,7 +92,7 @@ fn cause_of_block(scope: &RocketmqScope<'_, '_>) -> RocketmqError {
     if scope.cx.topology.is_full(scope.cx.names.namespace()) {
         return full_vhost();
     }
-    if scope.alarms.disk {
+    if scope.alarms().disk {
         return (&Refusal::DiskFull).into();
     }
     let remark = "[PC_SYNCHRONIZED]broker busy, start flow control for a while";

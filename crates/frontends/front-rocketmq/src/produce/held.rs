@@ -76,7 +76,7 @@ impl RocketmqProducer {
         let Some(batch) = &mut held.batch else {
             return held.waiting;
         };
-        scope.caller.continue_request(batch.responder);
+        scope.continue_request(batch.responder);
         let is_done = self.is_done_after_slice(batch, scope);
         if let Err(refused) = &is_done {
             batch.responder.refuse(refused, scope.cx);

@@ -4,14 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::topology::{ComponentParameter, TopologyFact, TopologyScope};
+use broker::id::NamespaceId;
+use broker::topology::{ComponentParameter, Topology, TopologyFact, TopologyScope};
 use declarations::rocketmq::error::RocketmqError;
 use gateway::bridges::{MIRROR_KEY, SHOVEL};
 use remoting::ResponseCode;
 use serde_json::Value;
 
 #[derive(Debug, Default)]
-pub struct MirroredTopics {
+pub struct MirroredTopics(BTreeMap<NamespaceId, VhostMirrors>);
+
+#[derive(Debug, Default)]
+struct VhostMirrors {
     /// By the name of the shovel.
     topics: BTreeMap<Arc<str>, Arc<str>>,
     /// The number of shovels of each topic.
@@ -19,57 +23,62 @@ pub struct MirroredTopics {
 }
 
 impl MirroredTopics {
-    pub fn read(names: TopologyScope<'_>) -> MirroredTopics {
+    pub fn read(topology: &Topology) -> MirroredTopics {
         let mut mirrored = MirroredTopics::default();
-        (names.parameters_of(SHOVEL)).for_each(|shovel| mirrored.set(shovel));
+        for id in topology.namespaces().map(|it| it.id) {
+            (topology.scope(id).parameters_of(SHOVEL)).for_each(|shovel| mirrored.set(id, shovel));
+        }
         mirrored
     }
 
-    pub fn update(&mut self, fact: &TopologyFact, names: TopologyScope<'_>) {
+    pub fn update(&mut self, fact: &TopologyFact) {
         if let TopologyFact::ComponentParameterSet {
             namespace,
             parameter,
         } = fact
-            && *namespace == names.namespace()
             && *parameter.component == *SHOVEL
         {
-            self.set(parameter);
+            self.set(*namespace, parameter);
         } else if let TopologyFact::ComponentParameterRemoved {
             namespace,
             component,
             name,
         } = fact
-            && *namespace == names.namespace()
             && **component == *SHOVEL
         {
-            self.remove(name);
-        } else if let TopologyFact::NamespaceClosed { .. } | TopologyFact::NamespaceRemoved { .. } =
-            fact
-        {
-            *self = MirroredTopics::read(names);
+            self.remove(*namespace, name);
+        } else if let TopologyFact::NamespaceClosed { id } = fact {
+            self.0.remove(id);
         }
     }
 
-    fn set(&mut self, shovel: &ComponentParameter) {
-        self.remove(&shovel.name);
+    fn set(&mut self, namespace: NamespaceId, shovel: &ComponentParameter) {
+        self.remove(namespace, &shovel.name);
         let value: Value = serde_json::from_str(shovel.value.expose()).unwrap_or_default();
         if let (Some(_), Some(topic)) = (value.get(MIRROR_KEY), value["dest-topic"].as_str()) {
-            *self.counts.entry(topic.into()).or_default() += 1;
-            self.topics.insert(Arc::clone(&shovel.name), topic.into());
+            let own = self.0.entry(namespace).or_default();
+            *own.counts.entry(topic.into()).or_default() += 1;
+            own.topics.insert(Arc::clone(&shovel.name), topic.into());
         }
     }
 
-    fn remove(&mut self, shovel: &str) {
-        if let Some(topic) = self.topics.remove(shovel)
-            && let Some(count) = self.counts.remove(&topic).filter(|count| *count > 1)
+    fn remove(&mut self, namespace: NamespaceId, shovel: &str) {
+        if let Some(own) = self.0.get_mut(&namespace)
+            && let Some(topic) = own.topics.remove(shovel)
+            && let Some(count) = own.counts.remove(&topic).filter(|count| *count > 1)
         {
-            self.counts.insert(topic, count - 1);
+            own.counts.insert(topic, count - 1);
         }
     }
 
     #[inline]
-    pub fn check_writable(&self, topic: &str) -> Result<(), RocketmqError> {
-        if !self.counts.contains_key(topic) {
+    pub fn check_writable(
+        &self,
+        names: TopologyScope<'_>,
+        topic: &str,
+    ) -> Result<(), RocketmqError> {
+        let own = self.0.get(&names.namespace());
+        if own.is_none_or(|it| !it.counts.contains_key(topic)) {
             return Ok(());
         }
         let remark = format!("topic[{topic}] takes no messages until `troika migrate cutover`");

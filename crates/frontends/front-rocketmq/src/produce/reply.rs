@@ -1,6 +1,6 @@
 //! Request-reply messaging (324 and 325). A reply is sent to the waiting producer by request 326,
 //! and stored in the cluster's reply topic, as in Apache. The sender gets its response when both
-//! are done.
+//! are done. A team's virtual host has no such topic, so its replies are only delivered.
 
 use std::fmt::Write;
 
@@ -22,6 +22,7 @@ use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
+use crate::registry::route::configured_topic;
 
 /// A reply in progress.
 #[derive(Debug)]
@@ -96,12 +97,15 @@ impl RocketmqProducer {
         let responder = request.responder;
         let header = SendMessage::parse_as(request.code, &request.command.ext)?;
         let permit = send::check_topic(request, &header.topic, scope)?;
-        let target =
-            scope
-                .shared
-                .target_of(request, &header, scope.caller.broker_group, scope.cx)?;
-        let permit = send::permit_for(&target, permit, scope)?;
-        let partition = scope.shared.partition_of(&target)?;
+        let mut place = None;
+        if configured_topic(&header.topic, scope).is_none() {
+            let target =
+                scope
+                    .shared
+                    .target_of(request, &header, scope.caller.broker_group, scope.cx)?;
+            let permit = send::permit_for(&target, permit, scope)?;
+            place = Some((target.address, scope.shared.partition_of(&target)?, permit));
+        }
         let properties = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, properties, &scope.shared.settings)?;
         let producer = RemotingProperties::new(properties).get(name::REPLY_TO_CLIENT);
@@ -109,12 +113,18 @@ impl RocketmqProducer {
             let remark = "reply message properties[REPLY_TO_CLIENT] is null";
             RocketmqError::new(ResponseCode::SystemError, remark)
         })?;
-        let session = scope.shared.clients.producer(producer).ok_or_else(|| {
-            let remark = format!("push reply message fail, channel of <{producer}> not found.");
-            RocketmqError::new(ResponseCode::SystemError, remark)
-        })?;
+        let session = scope
+            .shared
+            .clients
+            .producer(&scope.key(producer))
+            .ok_or_else(|| {
+                let remark = format!("push reply message fail, channel of <{producer}> not found.");
+                RocketmqError::new(ResponseCode::SystemError, remark)
+            })?;
         let reply = PendingReply {
-            queue_id: topic::queue_id(partition.number),
+            queue_id: place
+                .as_ref()
+                .map_or(0, |(_, partition, _)| topic::queue_id(partition.number)),
             producer: producer.into(),
             skips_slave: SystemProperties::of(properties).skips_slave,
             delivery: None,
@@ -126,13 +136,17 @@ impl RocketmqProducer {
             scope.shared.pending.take(token);
             return Err(refused.into());
         }
+        let Some((address, partition, permit)) = place else {
+            scope.shared.pending.reply_not_stored(token);
+            return Ok(());
+        };
         let system = SystemProperties::of(properties);
         let draft = MessageDraft {
             responder,
             permit,
-            address: target.address,
+            address,
             partition,
-            topic: &target.address.spec.name,
+            topic: &address.spec.name,
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,

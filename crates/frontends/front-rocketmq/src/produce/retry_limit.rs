@@ -82,7 +82,7 @@ impl RocketmqCoordinator {
         broker_group: BrokerGroup,
         cx: &Context<'t>,
     ) -> Result<(&'t Arc<Address>, &'t PartitionsSpec), RequestError> {
-        self.tools.mirrored.check_writable(&name)?;
+        self.tools.mirrored.check_writable(cx.names, &name)?;
         match topic::find_in(cx.names, &name, broker_group) {
             TopicLookup::Topic(address, partitions) => Ok((address, partitions)),
             TopicLookup::Taken => Err(self.name_taken(&name).into()),

@@ -10,6 +10,7 @@ use broker::limits_met::Limit;
 use broker::record::Envelope;
 use declarations::forbidden::Forbidden;
 use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::group::TRANSACTION_GROUP;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use formats::language::StoredLanguage;
 use formats::partition::tag_hash;
@@ -30,7 +31,7 @@ use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
 use super::{RocketmqProducer, cancellation, storing};
 use crate::connection::{Request, Responder, RocketmqScope, grpc};
-use crate::coordinator::creation::RequestError;
+use crate::coordinator::creation::{Prerequisite, RequestError};
 use crate::coordinator::pending::RequestContinuation;
 use crate::settings::RocketmqSettings;
 use crate::transaction::half_messages::HalfMessage;
@@ -224,7 +225,12 @@ impl RocketmqProducer {
             return Err(RocketmqError::no_topic(topic::HALF).into());
         };
         let user = scope.caller.identity.user_name();
-        scope.shared.halves.check_room(&user)?;
+        if scope.is_of_team() && scope.cx.names.group(TRANSACTION_GROUP).is_none() {
+            return Err(RequestError::Missing(Box::new(Prerequisite::group(
+                TRANSACTION_GROUP,
+            ))));
+        }
+        scope.shared.halves_in(scope.cx).check_room(&user)?;
         let unique = scope.shared.unique_of(&draft.system_properties, scope.cx);
         let unique = draft.system_properties.unique.unwrap_or(&unique);
         let settings = Arc::clone(&scope.shared.settings);

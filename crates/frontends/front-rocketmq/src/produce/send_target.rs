@@ -48,7 +48,7 @@ impl RocketmqCoordinator {
             );
             return Err(RocketmqError::invalid(request.responder.version, remark).into());
         }
-        self.tools.mirrored.check_writable(&header.topic)?;
+        self.tools.mirrored.check_writable(names, &header.topic)?;
         topic::check_restored(names, &header.topic)?;
         if partitions.ordered {
             self.tools.check_ordered_send(broker_group)?;

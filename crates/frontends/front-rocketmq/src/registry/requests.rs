@@ -331,10 +331,18 @@ fn delete_foreign_topic(
     if !is_allowed_broker(scope.caller, &scope.shared.settings) {
         scope.authenticate(command)?;
         scope.authorize(Action::Configure, Resource::Address(&header.topic))?;
+    } else if command.access_key().is_some() && !scope.shared.settings.rocketmq.name_server_only {
+        // The tool of a team may run on the machine of a broker.
+        let _ = scope.authenticate(command);
     }
     let cluster = header.cluster_name.as_deref().filter(|it| !it.is_empty());
-    let brokers = &mut scope.shared.registry.brokers;
-    brokers.delete_topic(&header.topic, cluster);
+    if !scope.is_of_team() {
+        scope
+            .shared
+            .registry
+            .brokers
+            .delete_topic(&header.topic, cluster);
+    }
     responder.done(scope.cx);
     Ok(())
 }
@@ -348,6 +356,7 @@ fn awaits_route(
 ) -> bool {
     if scope.shared.settings.rocketmq.name_servers.is_empty()
         || scope.authenticate(command).is_err()
+        || scope.is_of_team()
     {
         return false;
     }

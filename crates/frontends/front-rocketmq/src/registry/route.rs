@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use broker::id::BrokerGroup;
-use broker::topology::PartitionsSpec;
+use broker::topology::{AddressSpec, PartitionsSpec};
 use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::reserved_topics::configured_topics;
 use declarations::rocketmq::topic::{self, TopicExtras, TopicLookup};
 use gateway::frontend::Context;
 use remoting::body::{ClusterInfo, QueueData, TopicList, TopicRouteData, to_standard_vec, to_vec};
@@ -12,6 +13,7 @@ use remoting::header::Header;
 use remoting::header::directory::{Cluster, RouteInfo};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
+use super::foreign_brokers::ForeignBrokers;
 use crate::broker_groups::RoutedGroup;
 use crate::connection::{Request, Responder, RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
@@ -25,9 +27,9 @@ pub fn route_of(
 ) -> Result<(), RequestError> {
     let header = RouteInfo::parse(&request.command.ext)?;
     // Beside foreign brokers or name servers, routes are public.
-    if !scope.shared.settings.has_foreign_peers()
-        && !scope.caller.sees_topic(&header.topic, scope.cx)
-    {
+    let is_public = scope.shared.settings.has_foreign_peers() && !scope.is_of_team();
+    let configured = configured_topic(&header.topic, scope);
+    if !is_public && configured.is_none() && !scope.caller.sees_topic(&header.topic, scope.cx) {
         route_to_refusal(request.responder, request.command, scope);
         return Ok(());
     }
@@ -35,25 +37,41 @@ pub fn route_of(
     let settings = &scope.shared.settings;
     let only = scope.shared.groups.only_group_of(&header.topic, settings);
     let mut route = route(scope.caller, scope.shared, |group| {
-        let TopicLookup::Topic(address, _) = found else {
-            return None;
+        let stored = match found {
+            TopicLookup::Topic(address, _) => address.spec.partitions_in(group),
+            TopicLookup::Taken | TopicLookup::Absent => configured.as_ref()?.partitions_in(group),
         };
-        let stored = address.spec.partitions_in(group);
         let stored = stored.filter(|_| only.is_none_or(|only| only == group))?;
         settings.routed_partitions(&header.topic, stored)
     });
-    let foreign = &scope.shared.registry.brokers;
-    foreign.add_to_route(&header.topic, &mut route);
+    if let Some(foreign) = foreign_brokers(scope) {
+        foreign.add_to_route(&header.topic, &mut route);
+    }
     if route.broker_datas.is_empty() {
         return Err(match found {
             TopicLookup::Taken => scope.shared.name_taken(&header.topic).into(),
             TopicLookup::Topic(..) | TopicLookup::Absent => no_route(&header.topic).into(),
         });
     }
-    route.order_topic_conf =
-        tools::order_of(&scope.shared.settings, scope.cx.topology, &header.topic);
+    route.order_topic_conf = tools::order_of(&header.topic, scope);
     send_route(request.responder, request.command, &route, scope.cx);
     Ok(())
+}
+
+/// One of the topics with the names of the cluster and its brokers, in a team's virtual host. They exist only in the
+/// listener's, but tools and the senders of replies find the brokers by their routes.
+pub fn configured_topic(name: &str, scope: &RocketmqScope<'_, '_>) -> Option<AddressSpec> {
+    if !scope.is_of_team() || scope.cx.names.address(name).is_some() {
+        return None;
+    }
+    let settings = &scope.shared.settings;
+    let mut all = configured_topics(&settings.cluster, settings.broker_names()).into_iter();
+    all.find(|spec| *spec.name == *name)
+}
+
+/// Foreign brokers know no virtual hosts, so they belong to the listener's.
+fn foreign_brokers<'s>(scope: &'s RocketmqScope<'_, '_>) -> Option<&'s ForeignBrokers> {
+    (!scope.is_of_team()).then_some(&scope.shared.registry.brokers)
 }
 
 /// Request 105 with missing or wrong credentials, or without any right for the topic.
@@ -118,8 +136,9 @@ pub fn cluster_info(
         info.broker_addr_table
             .insert(data.broker_name.clone(), data);
     }
-    let foreign = &shared.registry.brokers;
-    foreign.add_to_clusters(&mut info);
+    if let Some(foreign) = foreign_brokers(scope) {
+        foreign.add_to_clusters(&mut info);
+    }
     request.answer(&info, scope)
 }
 
@@ -140,8 +159,9 @@ pub fn topic_list(
     let mut topic_list = topics
         .map(|(address, _)| address.spec.name.to_string())
         .collect();
-    let foreign = &scope.shared.registry.brokers;
-    foreign.add_topics(cluster, &mut topic_list);
+    if let Some(foreign) = foreign_brokers(scope) {
+        foreign.add_topics(cluster, &mut topic_list);
+    }
     let body = TopicList {
         broker_addr: None,
         topic_list,
@@ -165,7 +185,7 @@ pub fn system_topics(
         topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));
     }
     let foreign = &scope.shared.registry.brokers;
-    if !of_broker {
+    if !of_broker && !scope.is_of_team() {
         foreign.add_names(&mut topic_list);
     }
     let host = scope.caller.host;

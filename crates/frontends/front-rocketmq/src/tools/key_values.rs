@@ -1,6 +1,6 @@
 //! The name server's key-value entries (100, 101, 102, 219), and its lists of unit topics (311 to 313).
 
-use broker::topology::{Topology, TopologyChange};
+use broker::topology::TopologyChange;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::stored_entries::key_values::{
@@ -16,21 +16,30 @@ use remoting::{RequestCode, ResponseCode};
 
 use crate::connection::{Request, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
-use crate::settings::RocketmqSettings;
 
 /// The bits of a topic's system flag.
 const UNIT: i32 = 1;
 const HAS_UNIT_SUBSCRIBER: i32 = 2;
 
 /// `orderTopicConf` of a route.
-pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -> Option<String> {
-    let name = settings
-        .rocketmq
-        .order_messages
-        .then(|| parameter_name(ORDER_NAMESPACE, topic))?;
-    topology
-        .parameter(&name)
-        .map(|it| owned_value(it).to_owned())
+pub fn order_of(topic: &str, scope: &RocketmqScope<'_, '_>) -> Option<String> {
+    let is_on = scope.shared.settings.rocketmq.order_messages;
+    let name = is_on.then(|| entry_name(scope, ORDER_NAMESPACE, topic))?;
+    let order = scope.cx.topology.parameter(&name)?;
+    Some(owned_value(order).to_owned())
+}
+
+/// Each virtual host has its own entries.
+fn entry_name(scope: &RocketmqScope<'_, '_>, namespace: &str, key: &str) -> String {
+    let name = parameter_name(namespace, key);
+    if !scope.is_of_team() {
+        return name;
+    }
+    name.replacen(
+        FOLDER,
+        &key_values::team_folder(scope.cx.names.namespace()),
+        1,
+    )
 }
 
 fn no_entry(remark: String) -> RequestError {
@@ -45,7 +54,7 @@ fn authorize_entry(
 ) -> Result<ChangePermit, RocketmqError> {
     match namespace {
         ORDER_NAMESPACE => Ok(scope.permit_changes(Resource::Address(key))?),
-        _ => scope.require_administrator(),
+        _ => scope.require_team_administrator(),
     }
 }
 
@@ -64,7 +73,7 @@ pub fn put_entry(
         let error = RocketmqError::invalid(request.responder.version, remark);
         return Err(limit.into_iter().fold(error, RocketmqError::at).into());
     }
-    let name = parameter_name(&namespace, &key);
+    let name = entry_name(scope, &namespace, &key);
     let (key, name) = (name.as_str().into(), name.into());
     let change = scope
         .owned_parameter(scope.caller.session, FOLDER, name, &value)?
@@ -79,7 +88,7 @@ pub fn delete_entry(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = KvKey::parse(&request.command.ext)?;
-    let name = parameter_name(&header.namespace, &header.key);
+    let name = entry_name(scope, &header.namespace, &header.key);
     if scope.cx.topology.parameter(&name).is_none() {
         return request.done(scope);
     }
@@ -96,7 +105,7 @@ pub fn entry(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result
     let value = scope
         .cx
         .topology
-        .parameter(&parameter_name(&namespace, &key));
+        .parameter(&entry_name(scope, &namespace, &key));
     let value = value
         .ok_or_else(|| no_entry(format!("No config item, Namespace: {namespace} Key: {key}")))?;
     let value = Some(owned_value(value).into());
@@ -110,7 +119,7 @@ pub fn entries(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
-    let prefix = parameter_name(&namespace, "");
+    let prefix = entry_name(scope, &namespace, "");
     let found = scope.cx.topology.parameters_under(&prefix);
     let is_shown =
         |key: &str| *namespace != *ORDER_NAMESPACE || scope.caller.sees_topic(key, scope.cx);

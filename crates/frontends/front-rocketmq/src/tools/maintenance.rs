@@ -43,7 +43,7 @@ fn not_given_up() -> RocketmqError {
 /// Requests 306, 316 and 329. Nothing waits for them: retention runs with the broker's commands, at most once a
 /// second, and a queue loses its index with its messages or its topic.
 pub fn clean(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
-    scope.require_administrator()?;
+    scope.require_team_administrator()?;
     let question = |token| Command::Barrier { token };
     let continuation = ToolRequest::Durable.into();
     Ok(scope.ask_broker(request.responder, continuation, question)?)
@@ -56,7 +56,7 @@ pub fn subscription(
     scope: &RocketmqScope<'_, '_>,
 ) -> Result<Option<SubscriptionData>, RocketmqError> {
     scope.authorize(Action::Read, Resource::Group(group))?;
-    let online = scope.shared.clients.consumer_group(group);
+    let online = scope.shared.clients.consumer_group(&scope.key(group));
     Ok(online
         .and_then(|it| it.subscriptions.get(topic))
         .map(|it| it.data.clone()))
@@ -82,7 +82,7 @@ pub fn resume_checks(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    scope.require_administrator()?;
+    scope.require_team_administrator()?;
     let id = request
         .command
         .ext

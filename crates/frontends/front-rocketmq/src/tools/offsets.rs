@@ -173,7 +173,9 @@ fn offsets_listed(
     let mut found = survey.found;
     let clients = &scope.shared.clients;
     let is_subscribed = |(group, topic): &(Arc<str>, Arc<str>)| {
-        let online = clients.consumer_group(group).map(|it| &it.subscriptions);
+        let online = clients
+            .consumer_group(&scope.key(group))
+            .map(|it| &it.subscriptions);
         online.is_none_or(|all| all.is_empty() || all.contains_key(&**topic))
     };
     let body = match survey.purpose {

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use broker::id::{BrokerGroup, ConsumerGroupId};
+use broker::id::{BrokerGroup, ConsumerGroupId, NamespaceId};
 use broker::topology::{TopologyChange, TopologyFact};
 use declarations::rocketmq::changed_settings;
 use declarations::rocketmq::drain::{self, StoredDrain};
 use declarations::rocketmq::error::RocketmqError;
-use declarations::rocketmq::stored_entries::forbidden;
+use declarations::rocketmq::stored_entries::{forbidden, key_values};
 use declarations::rocketmq::topic::{READ, WRITE};
 use gateway::frontend::Context;
 use gateway::guard::Exception;
@@ -120,9 +120,10 @@ impl RocketmqCoordinator {
         }
     }
 
-    /// Does nothing after the first time.
+    /// Needs the names of the listener's virtual host. Reads nothing after the first time.
     #[inline]
     pub fn load_tool_state(&mut self, cx: &mut Context<'_>) {
+        self.vhosts.usual = cx.names.namespace();
         if !self.tools.is_loaded {
             self.read_tool_state(cx);
         }
@@ -131,7 +132,8 @@ impl RocketmqCoordinator {
     #[cold]
     fn read_tool_state(&mut self, cx: &mut Context<'_>) {
         self.tools.is_loaded = true;
-        self.tools.mirrored = MirroredTopics::read(cx.names);
+        self.tools.mirrored = MirroredTopics::read(cx.topology);
+        self.halves.load(cx.names);
         let topology = cx.topology;
         if SETTINGS.iter().any(|it| topology.parameter(it).is_some()) {
             self.apply_changed_settings(cx);
@@ -142,8 +144,9 @@ impl RocketmqCoordinator {
     }
 
     pub fn update_tool_state(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        self.tools.mirrored.update(fact, cx.names);
+        self.tools.mirrored.update(fact);
         match fact {
+            TopologyFact::NamespaceClosed { id } => self.forget_vhost(*id, cx),
             _ if !self.tools.is_loaded => {}
             TopologyFact::ParameterSet { name, .. } | TopologyFact::ParameterRemoved { name }
                 if SETTINGS.contains(&&**name) =>
@@ -180,24 +183,27 @@ impl RocketmqCoordinator {
         }
     }
 
+    fn forget_vhost(&mut self, namespace: NamespaceId, cx: &mut Context<'_>) {
+        self.halves.remove(namespace);
+        let (folder, topology) = (key_values::team_folder(namespace), cx.topology);
+        for (name, _) in topology.parameters_under(&folder) {
+            self.delete_parameter(name, cx);
+        }
+    }
+
     /// For a group that is deleted.
     fn allow_all_topics(&mut self, group: ConsumerGroupId, cx: &mut Context<'_>) {
         for topic in self.tools.forbidden.remove(&group).unwrap_or_default() {
-            let name = forbidden::parameter_name(group, &topic);
-            let (key, name) = (name.as_str().into(), name.into());
-            let change = TopologyChange::DeleteParameter { name }.into();
-            let permit = Exception::Housekeeping.permit_later();
-            self.changes.push(
-                PermittedChange {
-                    key,
-                    change,
-                    permit,
-                },
-                Arc::default(),
-                ChangeWaiter::Nobody,
-                cx,
-            );
+            self.delete_parameter(&forbidden::parameter_name(group, &topic), cx);
         }
+    }
+
+    fn delete_parameter(&mut self, name: &str, cx: &mut Context<'_>) {
+        let change = TopologyChange::DeleteParameter { name: name.into() }.into();
+        let wanted =
+            PermittedChange::new(name.into(), change, Exception::Housekeeping.permit_later());
+        self.changes
+            .push(wanted, Arc::default(), ChangeWaiter::Nobody, cx);
     }
 
     /// Replaces the settings with the configured ones and their changes, and logs those.
@@ -255,8 +261,10 @@ impl RocketmqCoordinator {
         if let Some(drain) = drain {
             drain.add_name_servers(&mut settings.rocketmq.name_servers);
         }
-        self.halves
-            .check_by(cx.now.plus(settings.rocketmq.transaction_check_interval_ms));
+        let latest = cx.now.plus(settings.rocketmq.transaction_check_interval_ms);
+        for namespace in self.halves.namespaces() {
+            self.halves.of_mut(namespace).check_by(latest);
+        }
         self.settings = Arc::new(settings);
     }
 }

@@ -148,6 +148,14 @@ impl Traffic {
         }
     }
 
+    /// For a user who may not see the sums of all virtual hosts.
+    pub fn without_counts(&self) -> Traffic {
+        Traffic {
+            started: self.started,
+            ..Traffic::default()
+        }
+    }
+
     /// Begins the current day.
     pub fn advance(&mut self, now: Millis) {
         self.begin(now);

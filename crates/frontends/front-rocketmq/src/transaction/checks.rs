@@ -18,6 +18,7 @@ use super::{TransactionOutcome, TransactionTask};
 use crate::clients::RocketmqClient;
 use crate::connection::admit_output;
 use crate::coordinator::RocketmqCoordinator;
+use crate::in_vhost;
 use crate::produce::message::SystemProperties;
 
 /// Maximum number of producers checked per round.
@@ -26,10 +27,20 @@ const CHECKS_MAX: usize = 10_000;
 impl RocketmqCoordinator {
     /// Starts the next check round or the recovery when it is due.
     pub fn check_transactions(&mut self, cx: &mut Context<'_>) {
-        match self.halves.due_phase(cx.now) {
-            Some(TransactionPhase::Idle) => self.recover_transactions(cx),
-            Some(TransactionPhase::Ready) => self.check_round(cx),
-            Some(TransactionPhase::Recovering) | None => {}
+        if !self.halves.is_due(cx.now) {
+            return;
+        }
+        for namespace in self.halves.namespaces() {
+            match self.halves.of_mut(namespace).due_phase(cx.now) {
+                _ if cx.topology.namespace_by_id(namespace).is_none() => {
+                    self.halves.remove(namespace)
+                }
+                Some(TransactionPhase::Idle) => {
+                    in_vhost(namespace, cx, |cx| self.recover_transactions(cx))
+                }
+                Some(TransactionPhase::Ready) => in_vhost(namespace, cx, |cx| self.check_round(cx)),
+                Some(TransactionPhase::Recovering) | None => {}
+            }
         }
     }
 
@@ -37,7 +48,7 @@ impl RocketmqCoordinator {
     fn check_round(&mut self, cx: &mut Context<'_>) {
         let interval_ms = self.settings.rocketmq.transaction_check_interval_ms;
         let next_round = cx.now.plus(interval_ms);
-        self.halves.begin_round(next_round);
+        self.halves_in(cx).begin_round(next_round);
         if let Some(partition) = topic::partition(cx.names, topic::OP_HALF, 0) {
             // Query the decisions first: the half messages that they refer to were stored earlier.
             self.run_task(TransactionTask::DecisionsEnd, cx, |token| Command::Bounds {
@@ -50,9 +61,12 @@ impl RocketmqCoordinator {
         }
         let mut notes = Vec::new();
         let checks_max = self.settings.rocketmq.transaction_check_max;
-        let due = self.halves.due(&self.settings.rocketmq, cx.now);
+        let due = self
+            .halves
+            .of_mut(cx.names.namespace())
+            .due(&self.settings.rocketmq, cx.now);
         for position in due.into_iter().take(CHECKS_MAX) {
-            let step = self.halves.begin_step(position, checks_max);
+            let step = self.halves_in(cx).begin_step(position, checks_max);
             let Some((message, step)) = step else {
                 continue;
             };
@@ -81,13 +95,14 @@ impl RocketmqCoordinator {
         message: MessageRef,
         cx: &mut Context<'_>,
     ) {
-        let Some(half) = self.halves.get(position) else {
+        let Some(half) = self.half(position, cx.names) else {
             return;
         };
         let checks = half.checks();
         // A different producer for each check: a connected one may not know the transaction.
         let index = checks as usize;
-        let group = self.clients.producer_group(half.producer_group());
+        let group = self.vhosts.key(cx.names.namespace(), half.producer_group());
+        let group = self.clients.producer_group(&group);
         let members = group.into_iter().flatten();
         // Anyone can join a producer group, and the request contains the message.
         let senders =

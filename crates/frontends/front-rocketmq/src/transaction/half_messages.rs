@@ -1,12 +1,12 @@
 //! Undecided half messages, in memory. They can always be recovered from the log: one partition has
 //! the half messages, another the decisions.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use broker::id::{MessageRef, Millis, Position};
-use broker::shared_table::TableUsage;
-use broker::topology::Topology;
 use broker::user_shares::UserShares;
 use declarations::rocketmq::error::RocketmqError;
 use remoting::ResponseCode;
@@ -16,7 +16,9 @@ use settings::RocketmqConfig;
 use crate::produce::message::SystemProperties;
 
 /// The largest share of a user in the undecided messages; every check round visits them all.
-const UNDECIDED_MAX: usize = 100_000;
+pub const UNDECIDED_MAX: usize = 100_000;
+/// The nodes of a map are about half full. Topic and group have at most 400 bytes, and usually far fewer.
+pub const UNDECIDED_BYTES: usize = 2 * size_of::<(Position, MessageRef, HalfMessage)>() + 300;
 /// Maximum number of partition ends remembered to advance the cursors.
 const ENDS_MAX: usize = 64;
 
@@ -140,12 +142,12 @@ pub struct PartitionEnds {
     pub halves: Position,
 }
 
-/// Undecided messages by their offset in the half topic.
+/// The undecided messages of one virtual host, by their offset in its half topic.
 #[derive(Debug, Default)]
 pub struct HalfMessages {
     phase: TransactionPhase,
     undecided: BTreeMap<Position, (MessageRef, HalfMessage)>,
-    shares: UserShares,
+    shares: Rc<RefCell<UserShares>>,
     /// The offset after the last known half message.
     next: Position,
     next_round: Millis,
@@ -155,8 +157,17 @@ pub struct HalfMessages {
 }
 
 impl HalfMessages {
+    /// For a virtual host that has nothing to recover.
+    pub fn ready(shares: Rc<RefCell<UserShares>>) -> HalfMessages {
+        HalfMessages {
+            phase: TransactionPhase::Ready,
+            shares,
+            ..HalfMessages::default()
+        }
+    }
+
     pub fn check_room(&self, user: &str) -> Result<(), RocketmqError> {
-        if !self.shares.has_room(user, 1, UNDECIDED_MAX) {
+        if !self.shares.borrow().has_room(user, 1, UNDECIDED_MAX) {
             return Err(RocketmqError::busy("undecided transactions"));
         }
         Ok(())
@@ -165,23 +176,19 @@ impl HalfMessages {
     pub fn add(&mut self, position: Position, message: MessageRef, half: HalfMessage) {
         self.next = self.next.max(position.next());
         self.remove(position);
-        self.shares.take(&half.user, 1);
+        self.shares.borrow_mut().take(&half.user, 1);
         self.undecided.insert(position, (message, half));
     }
 
-    /// The nodes of a map are about half full. Topic and group have at most 400 bytes, and usually far fewer.
-    pub fn charge_to(&mut self, topology: &Topology) {
-        let entry_bytes = 2 * size_of::<(Position, MessageRef, HalfMessage)>();
-        self.shares.charge_to(topology, entry_bytes + 300);
+    pub fn clear(&mut self) {
+        while let Some(position) = self.undecided.keys().next() {
+            self.remove(*position);
+        }
     }
 
     /// The topic of each undecided message.
     pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.undecided.values().map(|(_, half)| half.topic())
-    }
-
-    pub fn usage(&self) -> TableUsage {
-        self.shares.usage(UNDECIDED_MAX)
     }
 
     /// Begins the decision of all messages of a user that have none yet.
@@ -203,7 +210,7 @@ impl HalfMessages {
     /// The message is decided, or deleted by retention.
     pub fn remove(&mut self, position: Position) {
         if let Some((_, half)) = self.undecided.remove(&position) {
-            self.shares.release(&half.user, 1);
+            self.shares.borrow_mut().release(&half.user, 1);
         }
     }
 
@@ -268,6 +275,10 @@ impl HalfMessages {
     /// The phase whose next step is due now.
     pub fn due_phase(&self, now: Millis) -> Option<TransactionPhase> {
         (self.next_round <= now).then_some(self.phase)
+    }
+
+    pub fn next_round(&self) -> Millis {
+        self.next_round
     }
 
     pub fn begin_recovery(&mut self) {

@@ -12,6 +12,7 @@ mod checks;
 pub(crate) mod half_messages;
 mod half_record;
 mod recovery;
+pub(crate) mod vhost_halves;
 
 use broker::command_batch::{Command, Destination, IfDeleted, PublishCommand};
 use broker::drops::DropReason;
@@ -19,6 +20,7 @@ use broker::event::CommandAnswer;
 use broker::id::{MessageRef, Millis, Position, SessionId, Token};
 use broker::record::Envelope;
 use broker::refusal::Refusal;
+use broker::topology::TopologyScope;
 use declarations::resource::Resource;
 use declarations::rocketmq::decision::DecisionEntry;
 use declarations::rocketmq::error::RocketmqError;
@@ -40,9 +42,10 @@ use crate::connection::{Request, Responder, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
+use crate::in_vhost;
 use crate::produce::message::{DeliveryTime, SystemProperties};
 use crate::produce::storing::StoreTarget;
-use half_messages::{HalfMessage, PartitionEnds};
+use half_messages::{HalfMessage, HalfMessages, PartitionEnds};
 use half_record::HalfRecord;
 
 /// The internal session for half messages.
@@ -115,10 +118,10 @@ pub fn end_transaction(
         }
     };
     let position = Position(u64::try_from(header.tran_state_table_offset).unwrap_or(u64::MAX));
-    if let Some(half) = scope.shared.halves.get(position) {
+    if let Some(half) = scope.shared.half(position, scope.cx.names) {
         scope.authorize(Action::Write, Resource::Address(half.topic()))?;
     }
-    let halves = &mut scope.shared.halves;
+    let halves = scope.shared.halves_in(scope.cx);
     // The system's time, because it is compared with a time of the producer.
     let now = Millis(scope.cx.now.0 - scope.cx.ahead_ms);
     let Some(message) = halves.begin_decision(position, &header, now)? else {
@@ -153,7 +156,16 @@ pub fn end_transaction(
 }
 
 impl RocketmqCoordinator {
-    pub fn transaction_responder(&self) -> Responder {
+    /// Those of the current virtual host.
+    pub fn halves_in(&mut self, cx: &Context<'_>) -> &mut HalfMessages {
+        self.halves.of_mut(cx.names.namespace())
+    }
+
+    pub fn half(&self, position: Position, names: TopologyScope<'_>) -> Option<&HalfMessage> {
+        self.halves.of(names.namespace())?.get(position)
+    }
+
+    pub fn transaction_responder(&self, cx: &Context<'_>) -> Responder {
         Responder {
             session: TRANSACTION_SESSION,
             opaque: Opaque(0),
@@ -162,7 +174,7 @@ impl RocketmqCoordinator {
             version: self.settings.version,
             language: Language::Java,
             claimed_version: self.settings.version,
-            identity: RequestIdentity::default(),
+            identity: RequestIdentity::without_user(cx.names.namespace()),
         }
     }
 
@@ -173,7 +185,7 @@ impl RocketmqCoordinator {
         cx: &mut Context<'_>,
         command: impl FnOnce(Token) -> Command,
     ) {
-        let responder = self.transaction_responder();
+        let responder = self.transaction_responder(cx);
         let continuation = SharedContinuation::Transaction(task);
         match self.pending.add(responder, continuation) {
             Ok(token) => cx.commands.push(
@@ -186,10 +198,16 @@ impl RocketmqCoordinator {
 
     /// Rolls back the undecided transactions of a user, for an operator.
     pub fn roll_back_sent_by(&mut self, user: &str, cx: &mut Context<'_>) {
-        for position in self.halves.begin_decisions_of(user) {
+        for namespace in self.halves.namespaces() {
+            in_vhost(namespace, cx, |cx| self.roll_back_in_vhost(user, cx));
+        }
+    }
+
+    fn roll_back_in_vhost(&mut self, user: &str, cx: &mut Context<'_>) {
+        for position in self.halves_in(cx).begin_decisions_of(user) {
             let task = TransactionTask::Decide { position };
             match self.pending.add(
-                self.transaction_responder(),
+                self.transaction_responder(cx),
                 SharedContinuation::Transaction(task),
             ) {
                 Ok(token) => self.write_decision(position, Some(token), cx),
@@ -204,10 +222,12 @@ impl RocketmqCoordinator {
             TransactionTask::HalvesCursor
             | TransactionTask::DecisionsCursor { .. }
             | TransactionTask::ReadHalves { .. }
-            | TransactionTask::ReadDecisions => self.retry_later(cx.now),
+            | TransactionTask::ReadDecisions => self.retry_later(cx),
             TransactionTask::Fetch { position, .. }
             | TransactionTask::Decide { position }
-            | TransactionTask::Store { position, .. } => self.halves.cancel_decision(position),
+            | TransactionTask::Store { position, .. } => {
+                self.halves_in(cx).cancel_decision(position)
+            }
             // The next round repeats them.
             TransactionTask::DecisionsEnd
             | TransactionTask::HalvesEnd { .. }
@@ -215,8 +235,8 @@ impl RocketmqCoordinator {
         }
     }
 
-    pub fn retry_later(&mut self, now: Millis) {
-        self.halves.restart_at(now.plus(RETRY_MS));
+    pub fn retry_later(&mut self, cx: &Context<'_>) {
+        self.halves_in(cx).restart_at(cx.now.plus(RETRY_MS));
     }
 
     /// Writes a decision without a message.
@@ -265,7 +285,7 @@ impl RocketmqCoordinator {
     ) {
         if let TransactionTask::Decide { position } = task {
             self.meter_decision(position, MeteredStep::RolledBack, cx.names);
-            self.halves.remove(position);
+            self.halves_in(cx).remove(position);
             responder.done(cx);
         }
     }
@@ -285,7 +305,7 @@ impl RocketmqCoordinator {
                     cx.names.group(group::TRANSACTION_GROUP),
                 );
                 let (Some(partition), Some(group)) = known else {
-                    self.retry_later(cx.now);
+                    self.retry_later(cx);
                     return;
                 };
                 let group = group.id;
@@ -299,7 +319,7 @@ impl RocketmqCoordinator {
             }
             (TransactionTask::DecisionsCursor { halves }, Ok(CommandAnswer::Offset(decisions))) => {
                 let decisions = decisions.unwrap_or_default();
-                self.halves
+                self.halves_in(cx)
                     .cursors_stored(PartitionEnds { decisions, halves });
                 self.read_next_batch(
                     TransactionTask::ReadHalves { decisions },
@@ -317,7 +337,7 @@ impl RocketmqCoordinator {
                 }
             }
             (TransactionTask::HalvesEnd { decisions }, Ok(CommandAnswer::Bounds(bounds))) => {
-                self.halves.note_ends(PartitionEnds {
+                self.halves_in(cx).note_ends(PartitionEnds {
                     decisions,
                     halves: bounds.next,
                 });
@@ -334,14 +354,14 @@ impl RocketmqCoordinator {
                 TransactionTask::Fetch { position, .. } | TransactionTask::Check { position },
                 Err(Refusal::NoMessage),
             ) => {
-                self.halves.remove(position);
+                self.halves_in(cx).remove(position);
                 self.write_decision(position, None, cx);
                 let remark = "Find prepared transaction message failed";
                 responder.refuse(&RocketmqError::new(ResponseCode::SystemError, remark), cx);
             }
             (TransactionTask::Decide { position }, Ok(_)) => {
                 self.meter_decision(position, MeteredStep::RolledBack, cx.names);
-                self.halves.remove(position);
+                self.halves_in(cx).remove(position);
                 responder.done(cx);
             }
             (
@@ -387,7 +407,7 @@ impl RocketmqCoordinator {
         match decision {
             TransactionOutcome::UnroutableCommit => {
                 count(DropReason::TransactionUnroutable);
-                let name = self.halves.get(position).map_or("", HalfMessage::topic);
+                let name = self.half(position, cx.names).map_or("", HalfMessage::topic);
                 responder.refuse(&RocketmqError::no_topic(name), cx);
             }
             TransactionOutcome::CheckedOut => {
@@ -400,7 +420,7 @@ impl RocketmqCoordinator {
             }
             TransactionOutcome::Rollback => responder.done(cx),
         }
-        self.halves.remove(position);
+        self.halves_in(cx).remove(position);
     }
 
     /// Fetches the half message of a commit that a full queue has refused.
@@ -460,7 +480,7 @@ impl RocketmqCoordinator {
         };
         let record = cx.record(message).ok_or_else(unreadable)?;
         let (stored, _) = Stored::decode(record.native).map_err(|_| unreadable())?;
-        let known = self.halves.get(position);
+        let known = self.half(position, cx.names);
         let half = HalfRecord::new(stored, message, known.map_or(0, HalfMessage::checks));
         let system = SystemProperties::of(stored.properties);
         let mut native = Vec::with_capacity(record.native.len());

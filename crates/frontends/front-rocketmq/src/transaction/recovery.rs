@@ -30,7 +30,7 @@ impl RocketmqCoordinator {
         );
         match known {
             (Some(partition), Some(group)) => {
-                self.halves.begin_recovery();
+                self.halves_in(cx).begin_recovery();
                 let group = group.id;
                 self.run_task(TransactionTask::HalvesCursor, cx, |token| Command::Cursor {
                     token,
@@ -40,16 +40,16 @@ impl RocketmqCoordinator {
             }
             (Some(_), None) => {
                 let wanted = Prerequisite::group(group::TRANSACTION_GROUP);
-                if self.changes.check_room(&wanted.key, "").is_ok() {
-                    self.halves.begin_recovery();
+                if self.changes.check_room(&wanted.key, "", cx).is_ok() {
+                    self.halves_in(cx).begin_recovery();
                     let wanted = wanted.with(Exception::HalfMessages.permit_later());
                     self.changes
                         .join(wanted, "".into(), ChangeWaiter::Transactions, cx);
                 } else {
-                    self.retry_later(cx.now);
+                    self.retry_later(cx);
                 }
             }
-            (None, _) => self.retry_later(cx.now),
+            (None, _) => self.retry_later(cx),
         }
     }
 
@@ -61,7 +61,7 @@ impl RocketmqCoordinator {
         cx: &mut Context<'_>,
     ) {
         let Some(partition) = topic::partition(cx.names, name, 0) else {
-            self.retry_later(cx.now);
+            self.retry_later(cx);
             return;
         };
         let read = PartitionRead {
@@ -105,10 +105,10 @@ impl RocketmqCoordinator {
                             stored.born_timestamp,
                             received,
                         );
-                        self.halves.add(position, message, half);
+                        self.halves_in(cx).add(position, message, half);
                     }
                 }
-                self.halves.note_read(result.bounds.next);
+                self.halves_in(cx).note_read(result.bounds.next);
                 if goes_on {
                     self.read_next_batch(task, topic::HALF, result.next, cx);
                 } else {
@@ -124,10 +124,10 @@ impl RocketmqCoordinator {
                 for (_, _, record) in native {
                     match DecisionEntry::decode(record.native) {
                         Ok(DecisionEntry::Decided(position)) => {
-                            self.halves.remove(position);
+                            self.halves_in(cx).remove(position);
                         }
                         Ok(DecisionEntry::Checked(position, checks)) => {
-                            self.halves.set_checks(position, checks)
+                            self.halves_in(cx).set_checks(position, checks)
                         }
                         Err(Undecodable(_)) => {}
                     }
@@ -136,7 +136,7 @@ impl RocketmqCoordinator {
                     self.read_next_batch(task, topic::OP_HALF, result.next, cx);
                 } else {
                     let interval_ms = self.settings.rocketmq.transaction_check_interval_ms;
-                    self.halves.end_recovery(cx.now.plus(interval_ms));
+                    self.halves_in(cx).end_recovery(cx.now.plus(interval_ms));
                 }
             }
             // The other steps do not read.
@@ -158,7 +158,7 @@ impl RocketmqCoordinator {
             cx.names.group(group::TRANSACTION_GROUP),
         );
         if let (Some(halves), Some(decisions), Some(group)) = known
-            && let Some(ends) = self.halves.cursors()
+            && let Some(ends) = self.halves_in(cx).cursors()
         {
             let group = group.id;
             for (partition, offset) in [(halves, ends.halves), (decisions, ends.decisions)] {
@@ -171,7 +171,7 @@ impl RocketmqCoordinator {
                     }),
                 );
             }
-            self.halves.cursors_stored(ends);
+            self.halves_in(cx).cursors_stored(ends);
         }
     }
 }

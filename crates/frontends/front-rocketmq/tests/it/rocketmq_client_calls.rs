@@ -154,6 +154,7 @@ fn members_read_on_from_where_the_operator_says() {
         number: 0,
     };
     world.move_offsets(&MovedOffsets {
+        namespace: broker::id::NamespaceId::DEFAULT,
         group: "CG".into(),
         topic: "T".into(),
         offsets: BTreeMap::from([(partition, Position(1))]),

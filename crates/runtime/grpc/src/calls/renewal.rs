@@ -25,8 +25,16 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const RENEWED_MAX: usize = 65_536;
 const RENEWALS_AT_ONCE: usize = 1024;
 
-/// The receipt that the client has, and the group.
-type LeaseKey = (PopReceipt, Rc<str>);
+/// The receipt that the client has, the group, and the user: two virtual hosts can give equal receipts.
+type LeaseKey = (PopReceipt, Rc<str>, Option<Rc<str>>);
+
+fn key_of(holder: &LeaseHolder, receipt: &PopReceipt) -> LeaseKey {
+    (
+        receipt.clone(),
+        Rc::clone(&holder.group),
+        holder.caller.user.clone(),
+    )
+}
 
 #[derive(Default)]
 pub struct RenewedLeases {
@@ -53,22 +61,18 @@ impl RenewedLeases {
         }
     }
 
-    fn of(&self, holder: &LeaseHolder, key: &LeaseKey) -> Option<&RenewedLease> {
-        let lease = self.leases.get(key);
-        lease.filter(|it| it.holder.caller.user == holder.caller.user)
-    }
-
     /// Whether the valid receipt of a lease is on its way.
     pub fn is_being_replaced(&self, holder: &LeaseHolder, receipt: &PopReceipt) -> bool {
-        let lease = self.of(holder, &(receipt.clone(), Rc::clone(&holder.group)));
+        let lease = self.leases.get(&key_of(holder, receipt));
         lease.is_some_and(|it| it.is_being_renewed && it.replaced.is_some())
     }
 
     /// Returns the receipt that is valid in place of this one, if renewals replace it.
     pub fn remove(&mut self, holder: &LeaseHolder, receipt: &PopReceipt) -> Option<PopReceipt> {
-        let key = (receipt.clone(), Rc::clone(&holder.group));
-        self.of(holder, &key)?;
-        self.leases.remove(&key)?.replaced.map(|it| *it)
+        self.leases
+            .remove(&key_of(holder, receipt))?
+            .replaced
+            .map(|it| *it)
     }
 
     /// Makes the messages of a client that ends visible for the others. A broker that does not answer is left out.
@@ -77,7 +81,7 @@ impl RenewedLeases {
             let holder = &lease.holder.caller;
             holder.client_id == caller.client_id && holder.user == caller.user
         };
-        for ((receipt, _), lease) in self.leases.extract_if(.., is_released) {
+        for ((receipt, ..), lease) in self.leases.extract_if(.., is_released) {
             let receipt = lease.replaced.map_or(receipt, |it| *it);
             let session = Rc::clone(session);
             tokio::task::spawn_local(async move {
@@ -142,8 +146,7 @@ pub fn renew(
         replaced: broker.is_apache().then(|| Box::new(receipt.clone())),
         is_being_renewed: false,
     };
-    let key = (receipt.clone(), Rc::clone(&holder.group));
-    leases.leases.insert(key, lease);
+    leases.leases.insert(key_of(holder, receipt), lease);
     if !std::mem::replace(&mut leases.has_task, true) {
         tokio::task::spawn_local(keep_renewing(Rc::clone(session)));
     }

@@ -281,8 +281,14 @@ impl GrpcCall {
                 .remove(id)
                 .ok_or_else(no_settings)?
                 .registration;
-            // The front end knows the connection as the member of a group.
-            let others = || clients.by_id.values();
+            // The front end knows the connection as the member of a group. That of another user may be in another
+            // virtual host; if not, it joins again with its next heartbeat.
+            let others = || {
+                clients
+                    .by_id
+                    .values()
+                    .filter(|it| it.user == self.caller.user)
+            };
             let producers = ended
                 .producer_data_set
                 .iter()

@@ -4,7 +4,7 @@
 //! `mqadmin exportMetadata` and a broker's `topics.json` and `subscriptionGroup.json` have the settings by
 //! name. The export of a cluster has the sum of the queues of all its brokers.
 
-use api::ignored::{quoted_key, unknown_keys};
+use api::ignored::unknown_keys;
 use api::rabbitmq::{ExportedGroup, ExportedTopic, RabbitDefinitions};
 use broker::topology::{TopologyChange, TopologyScope};
 use config::ServerConfig;
@@ -35,7 +35,7 @@ pub(super) const UNUSED_TABLES: [(&str, &str); 3] = [
 const NO_STATIC_TOPICS: &str = "static topics are imported as ordinary ones";
 const OF_THE_BROKER: &str = "it is left out: the name belongs to the broker";
 
-/// Where RocketMQ's clients work.
+/// Where RocketMQ's clients work if their user has no home.
 #[derive(Clone, Debug)]
 pub struct RocketmqPlace {
     pub vhost: String,
@@ -138,21 +138,10 @@ struct RocketmqDefinition {
 }
 
 impl RocketmqDefinition {
-    /// Its names, and why clients would not find it.
-    fn scope<'a>(
-        &self,
-        context: &PlanContext<'a>,
-    ) -> Result<(TopologyScope<'a>, Option<String>), String> {
-        let used = &context.rocketmq.vhost;
-        let named = self.vhost.clone().or_else(|| Some(used.clone()));
-        let (scope, vhost) = context.scope(&named)?;
-        let unused = (vhost != used).then(|| {
-            let vhost = quoted_key(vhost);
-            format!(
-                "RocketMQ clients do not use virtual host {vhost}: see listeners.remoting_vhost"
-            )
-        });
-        Ok((scope, unused))
+    /// Without a virtual host, it is in the listener's.
+    fn scope<'a>(&self, context: &PlanContext<'a>) -> Result<TopologyScope<'a>, String> {
+        let named = self.vhost.as_ref().unwrap_or(&context.rocketmq.vhost);
+        Ok(context.scope(&Some(named.clone()))?.0)
     }
 
     /// The keys of `given` that have a value, but no effect.
@@ -172,7 +161,7 @@ impl RocketmqDefinition {
 /// An existing topic stays as it is: with fewer queues, consumers would no longer find messages.
 pub(super) fn topic(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let topic: RocketmqDefinition = read(object)?;
-    let (scope, unused) = topic.scope(context)?;
+    let scope = topic.scope(context)?;
     let count = context.rocketmq.broker_groups;
     let given = match (&topic.config, &topic.broker_groups) {
         (Some(_), Some(_)) => return Err("a topic has config or broker_groups, not both".into()),
@@ -186,7 +175,6 @@ pub(super) fn topic(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
     let settings = definition::topic_settings(&spec);
     let mut both = taken.iter().zip(&settings);
     let mut lost = Vec::from_iter(both.find_map(|(one, stored)| topic.unused_keys(one, stored)));
-    lost.extend(unused);
     if !beyond.iter().all(Value::is_null) {
         lost.push(format!(
             "its queues in further broker groups are left out: broker.groups has {count}"
@@ -206,12 +194,12 @@ pub(super) fn topic(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
 /// An existing group gets the settings, and keeps its offsets.
 pub(super) fn group(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let group: RocketmqDefinition = read(object)?;
-    let (scope, unused) = group.scope(context)?;
+    let scope = group.scope(context)?;
     if definition::is_brokers_group(&group.name) {
         return Ok(Plan::lost(OF_THE_BROKER));
     }
     let given = Value::Object(group.config.clone().unwrap_or_default());
     let (change, settings) = definition::defined_group(&group.name, &given)?;
-    let plan = Plan::change(scope.namespace(), change).losing(unused);
+    let plan = Plan::change(scope.namespace(), change);
     Ok(plan.losing(group.unused_keys(&given, &settings)))
 }

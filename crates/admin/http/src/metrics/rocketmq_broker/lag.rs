@@ -22,6 +22,7 @@ use declarations::rocketmq::topic::RETRY_PREFIX;
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::{BrokerPage, group_labels};
+use crate::metrics::rocketmq::VhostLabels;
 use crate::metrics::text::{MetricKind, ScrapeResult};
 
 type GroupInTopic = (ConsumerGroupId, AddressId);
@@ -96,16 +97,17 @@ impl QueueLag {
 
 pub(super) fn write(
     handle: &ControlHandle,
-    names: TopologyScope<'_>,
+    vhosts: VhostLabels<'_>,
     page: &mut BrokerPage<'_, '_>,
 ) -> ScrapeResult {
-    let lags = read(handle, names)?;
+    let lags = read(handle, vhosts)?;
     for (name, help, value) in GAUGES {
         page.begin(name, MetricKind::Gauge, help);
         for (of, lag) in &lags {
-            if let Some((group, topic)) = shown_names(*of, names) {
+            if let Some((names, group, topic)) = shown_names(*of, vhosts) {
                 let [group, topic, is_system] = group_labels(names, group, topic);
-                page.sample(
+                page.sample_in(
+                    vhosts.of(names.namespace()),
                     &[group, topic, is_system, ("is_retry", "false")],
                     value(lag),
                 )?;
@@ -118,21 +120,23 @@ pub(super) fn write(
 /// `None` for what the metrics leave out: the broker's own groups and, as in Apache's, the topics of retries.
 fn shown_names<'t>(
     (group, topic): GroupInTopic,
-    names: TopologyScope<'t>,
-) -> Option<(&'t str, &'t str)> {
-    let name: &str = &names.topology().group_by_id(group)?.spec.name;
+    vhosts: VhostLabels<'t>,
+) -> Option<(TopologyScope<'t>, &'t str, &'t str)> {
+    let topology = vhosts.usual.topology();
+    let spec = &topology.group_by_id(group)?.spec;
+    let (names, name) = (topology.scope(spec.namespace), &*spec.name);
     let topic: &str = &names.topology().address_by_id(topic)?.spec.name;
     let is_here = names.group(name).is_some_and(|it| it.id == group);
     (is_here && !is_internal_group(name) && !topic.starts_with(RETRY_PREFIX))
-        .then_some((name, topic))
+        .then_some((names, name, topic))
 }
 
 fn read(
     handle: &ControlHandle,
-    names: TopologyScope<'_>,
+    vhosts: VhostLabels<'_>,
 ) -> Result<BTreeMap<GroupInTopic, TopicLag>, LoopEnded> {
     let mut cursors = cursors(handle)?;
-    cursors.retain(|it| shown_names((it.group, it.partition.address), names).is_some());
+    cursors.retain(|it| shown_names((it.group, it.partition.address), vhosts).is_some());
     let pulled = pulled_until(handle, &cursors)?;
     let bounds = partition_reports(
         handle,

@@ -1,10 +1,10 @@
 //! The counters of sent, delivered and decided messages.
 
-use broker::topology::TopologyScope;
 use declarations::rocketmq::topic;
 use gateway::rocketmq_report::{Meter, MeterKey, MeteredStep, SIZE_BOUNDS};
 
 use super::{BrokerPage, group_labels, system_label};
+use crate::metrics::rocketmq::VhostLabels;
 use crate::metrics::text::{MetricKind, ScrapeResult};
 
 struct MessageCounter {
@@ -65,12 +65,12 @@ fn is_sent(step: MeteredStep) -> bool {
 
 pub(super) fn write(
     meters: &[(MeterKey, Meter)],
-    names: TopologyScope<'_>,
+    vhosts: VhostLabels<'_>,
     page: &mut BrokerPage<'_, '_>,
 ) -> ScrapeResult {
     let labelled = |has: fn(MeteredStep) -> bool| {
         let chosen = meters.iter().filter(move |((_, step), _)| has(*step));
-        chosen.filter_map(move |(key, meter)| Some((labels(*key, names)?, meter)))
+        chosen.filter_map(move |(key, meter)| Some((labels(*key, vhosts)?, meter)))
     };
     for counter in COUNTERS {
         page.begin(counter.name, MetricKind::Counter, counter.help);
@@ -106,11 +106,12 @@ pub(super) fn write(
 /// `None` if the topic or the group is deleted.
 fn labels<'t>(
     (topic, step): MeterKey,
-    names: TopologyScope<'t>,
+    vhosts: VhostLabels<'t>,
 ) -> Option<Vec<(&'static str, &'t str)>> {
-    let topology = names.topology();
-    let topic: &str = &topology.address_by_id(topic)?.spec.name;
-    Some(match step {
+    let topology = vhosts.usual.topology();
+    let spec = &topology.address_by_id(topic)?.spec;
+    let (names, topic) = (topology.scope(spec.namespace), &*spec.name);
+    let mut labels = match step {
         MeteredStep::Sent { message_type } => vec![
             ("topic", topic),
             ("message_type", message_type),
@@ -120,5 +121,7 @@ fn labels<'t>(
             group_labels(names, &topology.group_by_id(group)?.spec.name, topic).into()
         }
         MeteredStep::Committed | MeteredStep::RolledBack => vec![("topic", topic)],
-    })
+    };
+    labels.extend(vhosts.of(spec.namespace));
+    Some(labels)
 }

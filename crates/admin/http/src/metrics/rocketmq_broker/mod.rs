@@ -12,14 +12,14 @@ mod messages;
 use std::collections::BTreeMap;
 
 use broker::topology::TopologyScope;
-use control::lists::connected_groups;
+use control::lists::connected_groups_in;
 use control::queries;
 use declarations::rocketmq::topic;
-use gateway::frontend::Protocol;
 use gateway::report::{GroupMemberReport, GroupReport};
 use server::nodes::shared_settings::SharedValues;
 
 use super::reading::Scrape;
+use super::rocketmq::VhostLabels;
 use super::text::{Labels, MetricKind, MetricsText, ScrapeResult};
 
 const STORAGE: [(&str, &str); 2] = [("storage_medium", "disk"), ("storage_type", "local")];
@@ -40,6 +40,15 @@ impl BrokerPage<'_, '_> {
 
     fn sample(&mut self, labels: Labels<'_>, value: f64) -> ScrapeResult {
         self.part("", labels, value)
+    }
+
+    fn sample_in<'l>(
+        &mut self,
+        vhost: Option<(&'l str, &'l str)>,
+        labels: &[(&'l str, &'l str)],
+        value: f64,
+    ) -> ScrapeResult {
+        self.sample(&Vec::from_iter(labels.iter().copied().chain(vhost)), value)
     }
 
     /// A label of the sample replaces a configured one of the same name.
@@ -90,24 +99,28 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
         return Ok(());
     }
     let handle = &scrape.node.control.handle;
-    let names = scrape
-        .topology
-        .scope(queries::namespace_of(handle, Protocol::Rocketmq)?);
-    write_state(scrape, names, page)?;
-    write_producers(&control::rocketmq::producer_groups(handle)?, page)?;
-    write_consumers(&connected_groups(handle, names.namespace())?, page)?;
-    messages::write(&control::rocketmq::meters(handle)?, names, page)?;
-    lag::write(handle, names, page)
+    let vhosts = VhostLabels::read(scrape)?;
+    write_state(scrape, vhosts, page)?;
+    write_producers(&control::rocketmq::producer_groups(handle)?, vhosts, page)?;
+    write_consumers(&connected_groups_in(handle, None)?, vhosts, page)?;
+    messages::write(&control::rocketmq::meters(handle)?, vhosts, page)?;
+    lag::write(handle, vhosts, page)
 }
 
 fn write_state(
     scrape: &Scrape<'_>,
-    names: TopologyScope<'_>,
+    vhosts: VhostLabels<'_>,
     page: &mut BrokerPage<'_, '_>,
 ) -> ScrapeResult {
     let handle = &scrape.node.control.handle;
     let gauges = control::rocketmq::gauges(handle)?;
-    let topics = names.addresses().filter(|it| it.spec.partitions.is_some());
+    let (usual, topology) = (vhosts.usual.namespace(), vhosts.usual.topology());
+    let topics = topology.all_addresses().map(|it| &it.spec);
+    let topics =
+        topics.filter(|it| it.partitions.is_some() && (it.namespace == usual || !it.reserved));
+    let groups = topology
+        .namespaces()
+        .flat_map(|it| topology.scope(it.id).groups());
     for (metric, value) in [
         (
             (
@@ -125,7 +138,7 @@ fn write_state(
                 "consumer_group_number",
                 "Consumer groups, with those of the broker itself",
             ),
-            names.groups().count(),
+            groups.count(),
         ),
     ] {
         page.gauge(metric, &[], value as f64)?;
@@ -148,28 +161,43 @@ fn write_state(
         MetricKind::Gauge,
         "Undecided transactional messages",
     );
-    for (topic, count) in &gauges.half_messages {
-        page.sample(&[("topic", topic)], *count as f64)?;
+    for (namespace, topic, count) in &gauges.half_messages {
+        page.sample_in(vhosts.of(*namespace), &[("topic", topic)], *count as f64)?;
     }
     Ok(())
 }
 
-fn write_producers(groups: &[GroupReport], page: &mut BrokerPage<'_, '_>) -> ScrapeResult {
+fn write_producers(
+    groups: &[GroupReport],
+    vhosts: VhostLabels<'_>,
+    page: &mut BrokerPage<'_, '_>,
+) -> ScrapeResult {
     page.begin(
         "producer_connections",
         MetricKind::Gauge,
         "Members of producer groups",
     );
-    for ((language, version), count) in by_client(groups.iter().flat_map(|it| &it.members)) {
-        page.sample(
-            &[("language", &language), ("version", &version), REMOTING],
-            count as f64,
-        )?;
+    let mut by_vhost = BTreeMap::<_, Vec<_>>::new();
+    for group in groups {
+        by_vhost
+            .entry(group.namespace)
+            .or_default()
+            .extend(&group.members);
+    }
+    for (namespace, members) in by_vhost {
+        for ((language, version), count) in by_client(members.into_iter()) {
+            let labels = [("language", &*language), ("version", &*version), REMOTING];
+            page.sample_in(vhosts.of(namespace), &labels, count as f64)?;
+        }
     }
     Ok(())
 }
 
-fn write_consumers(groups: &[GroupReport], page: &mut BrokerPage<'_, '_>) -> ScrapeResult {
+fn write_consumers(
+    groups: &[GroupReport],
+    vhosts: VhostLabels<'_>,
+    page: &mut BrokerPage<'_, '_>,
+) -> ScrapeResult {
     page.begin(
         "consumer_connections",
         MetricKind::Gauge,
@@ -185,7 +213,7 @@ fn write_consumers(groups: &[GroupReport], page: &mut BrokerPage<'_, '_>) -> Scr
                 ("version", &version),
                 REMOTING,
             ];
-            page.sample(&labels, count as f64)?;
+            page.sample_in(vhosts.of(group.namespace), &labels, count as f64)?;
         }
     }
     Ok(())

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use broker::id::NamespaceId;
 use broker::topology::{Topology, TopologyChange, TopologyScope};
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
@@ -23,18 +24,21 @@ const OUTDATED_MAX: usize = 8;
 /// The names of all parameters, each with its setting if topic and group still exist.
 fn all_modes(
     topology: &Topology,
-) -> impl Iterator<Item = (&Arc<str>, Option<SetMessageRequestModeBody>)> {
+) -> impl Iterator<Item = (&Arc<str>, Option<(NamespaceId, SetMessageRequestModeBody)>)> {
     let setting = move |name: &str, value: &str| {
         let (address, group) = modes::parse(name)?;
         let address = topology.address_by_id(address)?;
         let group = topology.group_by_id(group)?;
         let (mode, pop_share_queue_num) = mode_of(value)?;
-        Some(SetMessageRequestModeBody {
-            consumer_group: group.spec.name.to_string(),
-            mode: Some(mode),
-            pop_share_queue_num,
-            topic: address.spec.name.to_string(),
-        })
+        Some((
+            group.spec.namespace,
+            SetMessageRequestModeBody {
+                consumer_group: group.spec.name.to_string(),
+                mode: Some(mode),
+                pop_share_queue_num,
+                topic: address.spec.name.to_string(),
+            },
+        ))
     };
     let parameters = topology.parameters_under(FOLDER);
     parameters.map(move |(name, value)| (name, setting(name, value)))
@@ -116,9 +120,11 @@ pub fn consume_modes(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let mut modes = MessageRequestModes::default();
-    for setting in all_modes(scope.cx.names.topology()).filter_map(|(_, setting)| setting) {
+    for (namespace, setting) in
+        all_modes(scope.cx.names.topology()).filter_map(|(_, setting)| setting)
+    {
         let group = Resource::Group(&setting.consumer_group);
-        if scope.authorize(Action::Read, group).is_ok() {
+        if namespace == scope.cx.names.namespace() && scope.authorize(Action::Read, group).is_ok() {
             let of_topic = modes.message_request_mode_map.entry(setting.topic.clone());
             of_topic
                 .or_default()
