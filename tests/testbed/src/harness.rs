@@ -615,8 +615,9 @@ impl GatewayHarness {
 
     /// `None` if the front end does not know the connection.
     pub fn connection_report(&mut self, session: SessionId) -> Option<ConnectionReport> {
-        self.event_loop
-            .with_frontend(session, |it, _| it.connection_report(session))
+        let own = (self.event_loop).with_frontend(session, |it, _| it.connection_report(session));
+        let mut at_workers = self.workers.iter_mut().flat_map(HarnessWorkers::frontends);
+        own.or_else(|| at_workers.find_map(|it| it.connection_report(session)))
     }
 
     /// Closes a connection as a drain of its node does.

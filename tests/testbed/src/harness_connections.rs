@@ -17,6 +17,7 @@ use gateway::frontend::{
 };
 use gateway::limited_counts::LimitedCounts;
 use gateway::output_budget::OutputBudget;
+use gateway::publish_rates::RateGrant;
 use gateway::refused_change::RefusedChange;
 use gateway::served::CoreView;
 
@@ -338,6 +339,10 @@ impl ConnectionBuffers for HarnessConnections {
 
     fn pass_to_workers(&mut self, view: CoreView<'_>, all: &mut Vec<Event>, stored: &dyn Records) {
         self.workers.pass(view, all, stored);
+    }
+
+    fn grant_served(&mut self, grant: RateGrant) {
+        self.workers.grant(grant);
     }
 
     fn disconnect_served(&mut self, session: SessionId, reason: &str) -> bool {

@@ -14,6 +14,7 @@ use broker::id::{ConsumerId, Millis, ReactorId, SessionId};
 use broker::topology::TopologyFact;
 use gateway::event_loop::{AccessControl, Engine, EventLoop};
 use gateway::frontend::{Connections, Frontend, Peer};
+use gateway::publish_rates::RateGrant;
 use gateway::served::{CoreState, CoreView, LoopSeed, ServedEvents, TrunkEngine, WorkerReach};
 
 use crate::harness_connections::HarnessConnections;
@@ -26,6 +27,7 @@ enum HarnessOrder {
     State(Box<CoreState>, Vec<Arc<TopologyFact>>),
     Events(ServedEvents),
     Disconnect(SessionId, String),
+    Rate(RateGrant),
     Stopping,
     Closed(SessionId),
 }
@@ -99,6 +101,16 @@ impl WorkerOrders {
         let worker = self.served.get(&session).filter(|_| self.running.is_none());
         let order = HarnessOrder::Disconnect(session, reason.to_owned());
         worker.copied().map(|it| self.order(it, order)).is_some()
+    }
+
+    pub(crate) fn grant(&mut self, grant: RateGrant) {
+        if let Some(worker) = self
+            .served
+            .get(&grant.session)
+            .filter(|_| self.running.is_none())
+        {
+            self.order(*worker, HarnessOrder::Rate(grant));
+        }
     }
 
     pub(crate) fn closed(&mut self, session: SessionId) {
@@ -260,6 +272,7 @@ impl<A: AccessControl + Default> HarnessWorker<A> {
                 HarnessOrder::State(state, facts) => own.follow_core(*state, &facts),
                 HarnessOrder::Events(events) => own.receive_events(events),
                 HarnessOrder::Disconnect(session, reason) => own.disconnect(session, &reason),
+                HarnessOrder::Rate(grant) => own.rate_granted(grant),
                 HarnessOrder::Stopping => own.stopping(),
                 HarnessOrder::Closed(session) => own.closed(session),
             }
@@ -273,6 +286,9 @@ impl<A: AccessControl + Default> HarnessWorker<A> {
         }
         worker.swap_with(core);
         core.connections.workers.running = None;
+        for request in worker.event_loop.take_rate_requests() {
+            core.rate_requested(request);
+        }
     }
 
     fn new(seed: LoopSeed, number: usize, entropy: &CountedEntropy) -> HarnessWorker<A> {

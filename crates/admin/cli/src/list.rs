@@ -199,6 +199,7 @@ const KINDS: [ListKind; 26] = [
         objects: ListedObjects::Vhosts,
         columns: &fields!(VhostRow:
             name, description, queues, max_queues, max_connections, protected, max_stored_bytes,
+            max_publish_rate, max_publish_bytes_rate,
         ),
     },
     ListKind {
@@ -216,6 +217,7 @@ const KINDS: [ListKind; 26] = [
         objects: ListedObjects::Users,
         columns: &fields!(UserRow:
             name, tags, has_password, has_secret_key, loopback_only, max_connections, max_channels,
+            max_publish_rate, max_publish_bytes_rate,
         ),
     },
     ListKind {

@@ -50,7 +50,7 @@ pub enum UserVerb {
     },
     /// Replace the tags of a user
     Tags { name: String, tags: Vec<String> },
-    /// Limit the connections and AMQP channels of a user
+    /// Limit the connections, AMQP channels and publishes of a user
     Limits {
         name: String,
         /// Refuse more connections; -1 removes the limit
@@ -61,6 +61,8 @@ pub enum UserVerb {
         #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
         #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
         max_channels: Option<i64>,
+        #[command(flatten)]
+        rate: crate::vhost::PublishRateOptions,
     },
     /// Try a login: show what each backend says, and the rights
     Check(UserCheckOptions),
@@ -137,10 +139,13 @@ pub fn change_user(verb: UserVerb, server: &ServerOptions) -> Result<(), Command
             name,
             max_connections,
             max_channels,
+            rate,
         } => ChangeRequest::ChangeUser(UserChange {
             name,
             max_connections,
             max_channels,
+            max_publish_rate: rate.max_publish_rate,
+            max_publish_bytes_rate: rate.max_publish_bytes_rate,
             ..UserChange::default()
         }),
     };

@@ -47,9 +47,23 @@ pub struct VhostFields {
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true)]
     #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
     max_stored_bytes: Option<i64>,
+    #[command(flatten)]
+    rate: PublishRateOptions,
     /// The type of queues that are declared without one
     #[arg(long, value_name = "TYPE", value_parser = ["classic", "quorum", "stream"])]
     default_queue_type: Option<String>,
+}
+
+#[derive(Args)]
+pub struct PublishRateOptions {
+    /// Slow its publishers to this many messages per second; -1 removes the limit
+    #[arg(long, value_name = "MESSAGES", allow_negative_numbers = true)]
+    #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
+    pub max_publish_rate: Option<i64>,
+    /// Slow its publishers to this many bytes per second; -1 removes the limit
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true)]
+    #[arg(value_parser = clap::value_parser!(i64).range(-1..))]
+    pub max_publish_bytes_rate: Option<i64>,
 }
 
 /// Where the object is.
@@ -71,6 +85,8 @@ pub fn change_vhost(verb: VhostVerb, server: &ServerOptions) -> Result<(), Comma
                 max_connections: fields.max_connections,
                 max_queues: fields.max_queues,
                 max_stored_bytes: fields.max_stored_bytes,
+                max_publish_rate: fields.rate.max_publish_rate,
+                max_publish_bytes_rate: fields.rate.max_publish_bytes_rate,
                 default_queue_type: fields.default_queue_type,
             }))?;
         }

@@ -163,6 +163,8 @@ pub(super) fn set_vhost(handle: &ControlHandle, change: &VhostChange) -> Result<
     if let Some(max) = change.max_stored_bytes {
         spec.stored_bytes_max = u64::try_from(max).ok();
     }
+    let (messages, bytes) = (change.max_publish_rate, change.max_publish_bytes_rate);
+    crate::rabbitmq::limits::change_rate(&mut spec.publish_rate, messages, bytes);
     if let Some(max) = change.max_queues {
         spec.queues_max = u64::try_from(max).ok();
     }

@@ -393,6 +393,8 @@ pub(super) fn vhost(namespace: &Namespace) -> VhostRow {
         queues: namespace.queue_count(),
         max_queues: limits::effective(spec.queues_max),
         max_stored_bytes: limits::effective(spec.stored_bytes_max),
+        max_publish_rate: limits::effective(spec.publish_rate.messages),
+        max_publish_bytes_rate: limits::effective(spec.publish_rate.bytes),
         max_connections: limits::effective(spec.connections_max),
     }
 }
@@ -408,6 +410,8 @@ pub(super) fn user(user: &UserSpec) -> UserRow {
         from_configuration: user.origin == UserOrigin::Configuration,
         max_connections: limits::effective(user.connections_max),
         max_channels: limits::effective(user.channels_max),
+        max_publish_rate: limits::effective(user.publish_rate.messages),
+        max_publish_bytes_rate: limits::effective(user.publish_rate.bytes),
         unlimited: unlimited.map(|(name, _)| name).collect(),
         disabled: user.is_disabled.then_some(true),
     }

@@ -195,11 +195,13 @@ pub(super) fn set_user_limits(
     limits: &Map<String, Value>,
 ) -> Result<(), ControlError> {
     let limits = limits::of_user(limits).map_err(ControlError::Invalid)?;
-    let [connections, channels] = limits.map(|max| max.map(limits::stored));
+    let [connections, channels, messages, bytes] = limits.map(|max| max.map(limits::stored));
     let _alone = handle.lock_rewriting();
     let mut spec = changed_user(handle, user)?;
     spec.connections_max = connections.or(spec.connections_max);
     spec.channels_max = channels.or(spec.channels_max);
+    spec.publish_rate.messages = messages.or(spec.publish_rate.messages);
+    spec.publish_rate.bytes = bytes.or(spec.publish_rate.bytes);
     change_in(handle, NamespaceId::DEFAULT, TopologyChange::SetUser(spec)).map(drop)
 }
 
@@ -259,6 +261,8 @@ fn with_change(
     if let Some(max) = change.max_connections {
         spec.connections_max = u64::try_from(max).ok();
     }
+    let (messages, bytes) = (change.max_publish_rate, change.max_publish_bytes_rate);
+    limits::change_rate(&mut spec.publish_rate, messages, bytes);
     if let Some(max) = change.max_channels {
         spec.channels_max = u64::try_from(max).ok();
     }

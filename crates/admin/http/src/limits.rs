@@ -111,11 +111,18 @@ pub(super) fn delete_of_user(request: &ApiRequest) -> ApiResult {
     let name = known_user(request)?;
     // In a change of a user, a negative number removes a limit.
     let removed = limits::of_user(&limit(request, json!(-1)));
-    let [max_connections, max_channels] = removed.map_err(ApiError::bad_request)?;
+    let [
+        max_connections,
+        max_channels,
+        max_publish_rate,
+        max_publish_bytes_rate,
+    ] = removed.map_err(ApiError::bad_request)?;
     request.change(ChangeRequest::ChangeUser(UserChange {
         name,
         max_connections,
         max_channels,
+        max_publish_rate,
+        max_publish_bytes_rate,
         ..UserChange::default()
     }))?;
     Ok(ApiReply::done())

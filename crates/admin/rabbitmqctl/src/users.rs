@@ -240,8 +240,13 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
     })
 }
 
-/// The names of the limits: of connections, and of channels.
-const LIMITS: [&str; 2] = ["max-connections", "max-channels"];
+/// The names of the limits: of connections, channels, and messages and bytes per second.
+const LIMITS: [&str; 4] = [
+    "max-connections",
+    "max-channels",
+    "max-publish-rate",
+    "max-publish-bytes-rate",
+];
 
 fn set_limits(call: &Call) -> Result<Answer, CtlError> {
     let limits = call.json_argument(1)?;
@@ -252,12 +257,18 @@ fn set_limits(call: &Call) -> Result<Answer, CtlError> {
 /// A limit with an unknown name is no error.
 fn clear_limits(call: &Call) -> Result<Answer, CtlError> {
     let cleared = call.argument(1);
-    let [max_connections, max_channels] =
-        LIMITS.map(|name| ["all", name].contains(&cleared).then_some(-1));
+    let [
+        max_connections,
+        max_channels,
+        max_publish_rate,
+        max_publish_bytes_rate,
+    ] = LIMITS.map(|name| ["all", name].contains(&cleared).then_some(-1));
     let change = UserChange {
         name: call.argument(0).to_owned(),
         max_connections,
         max_channels,
+        max_publish_rate,
+        max_publish_bytes_rate,
         ..UserChange::default()
     };
     change_limits(call, ChangeRequest::ChangeUser(change))
@@ -291,9 +302,12 @@ fn list_limits(call: &Call) -> Result<Answer, CtlError> {
 }
 
 fn limits(user: &UserRow) -> RabbitLimits {
-    let limits = LIMITS
-        .into_iter()
-        .zip([user.max_connections, user.max_channels]);
+    let limits = LIMITS.into_iter().zip([
+        user.max_connections,
+        user.max_channels,
+        user.max_publish_rate,
+        user.max_publish_bytes_rate,
+    ]);
     let set = limits.filter_map(|(name, limit)| Some((name.to_owned(), limit?.cast_signed())));
     set.chain(user.unlimited.iter().map(|name| (name.clone(), -1)))
         .collect()

@@ -493,6 +493,12 @@ pub struct VhostChange {
     /// A negative number ends the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stored_bytes: Option<i64>,
+    /// In messages per second. A negative number ends the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_publish_rate: Option<i64>,
+    /// In bytes per second. A negative number ends the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_publish_bytes_rate: Option<i64>,
     /// The type of queues that are declared without one: classic, quorum or stream.
     pub default_queue_type: Option<String>,
 }
@@ -530,6 +536,12 @@ pub struct UserChange {
     pub max_connections: Option<i64>,
     /// A negative number ends the limit.
     pub max_channels: Option<i64>,
+    /// In messages per second. A negative number ends the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_publish_rate: Option<i64>,
+    /// In bytes per second. A negative number ends the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_publish_bytes_rate: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -155,6 +155,8 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         max_connections,
         max_queues,
         max_stored_bytes,
+        max_publish_rate,
+        max_publish_bytes_rate,
         default_queue_type,
         // The hash of release 0.6.0 leaves it out.
         initial: _,
@@ -168,9 +170,13 @@ fn vhost_values(vhost: &VhostConfig) -> Value {
         max_queues,
         default_queue_type
     ]);
-    match max_stored_bytes {
+    let values = match max_stored_bytes {
         Some(max) => json!([values, max]),
         None => values,
+    };
+    match (max_publish_rate, max_publish_bytes_rate) {
+        (None, None) => values,
+        (messages, bytes) => json!([values, messages, bytes]),
     }
 }
 
@@ -209,6 +215,8 @@ mod tests {
             SHOP,
             &format!("{SHOP}max_queues = 3"),
             &format!("{SHOP}max_stored_bytes = 3"),
+            &format!("{SHOP}max_publish_rate = 3"),
+            &format!("{SHOP}max_publish_bytes_rate = 3"),
             "access.anonymous_networks = []",
             "access.trust = '127.0.0.2'",
             "access.default_users = false",

@@ -20,6 +20,10 @@ section! {
         max_queues: Option<u64>, unset("no limit");
         /// Its publishers are [blocked](../operate/tenants.md#limit-the-disk) while its messages have this size.
         max_stored_bytes: Option<u64>, unit("bytes"), unset("no limit");
+        /// Its publishers are [slowed](../operate/rates.md) to this many messages per second.
+        max_publish_rate: Option<u64>, unit("messages per second"), unset("no limit");
+        /// Its publishers are [slowed](../operate/rates.md) to this many bytes per second.
+        max_publish_bytes_rate: Option<u64>, unit("bytes per second"), unset("no limit");
         /// A queue that a client declares without a type is of this one: `classic`, `quorum` or `stream`.
         default_queue_type: DefaultQueueType;
         /// The entry only creates the virtual host. A start undoes no command, and applies only the values that you

@@ -33,6 +33,11 @@ impl TokenBucket {
         self.counted_at = self.counted_at.max(now);
     }
 
+    /// Returns tokens that were taken and not used.
+    pub fn give_back(&mut self, tokens: u64) {
+        self.missing = self.missing.saturating_sub(u128::from(tokens) * PARTS);
+    }
+
     /// The first time at which a token is available. It may have passed. `None` at a rate of 0.
     pub fn ready_at(&self, per_second: u64) -> Option<Millis> {
         let paid_ms = self.missing.checked_div(u128::from(per_second))?;

@@ -237,6 +237,7 @@ impl EndContext<'_, '_> {
             self.cx.connections.resume_reading(session);
             (self.cx.connections).close(session, CloseMode::Grace { limit_ms });
         } else {
+            self.cx.end_publisher(session);
             self.cx
                 .commands
                 .push(session, SessionCommand::End { token: None });

@@ -175,6 +175,10 @@ impl Frontend for BridgeFrontend {
         self.links.alarms_changed(alarms);
     }
 
+    fn rate_granted(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.links.call(session, cx, |_, _| Ok(()));
+    }
+
     fn stopping(&mut self, cx: &mut Context<'_>) {
         self.phase = FrontendPhase::Stopped;
         self.links.stopping(cx);

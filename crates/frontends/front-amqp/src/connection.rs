@@ -98,8 +98,10 @@ pub(crate) struct AmqpConnection {
     pub closing_channels: BTreeSet<u16>,
     pub ending_channels: Vec<EndingChannel>,
     phase: AmqpConnectionPhase,
-    /// Blocked by an alarm after an attempt to publish.
+    /// Blocked by an alarm or a rate after an attempt to publish.
     is_blocked: bool,
+    /// The client has got `connection.blocked`.
+    knows_block: bool,
     /// The client has done more than open and close channels. Otherwise no close waits for the log.
     pub is_used: bool,
     /// `SessionCommand::End` was sent.
@@ -131,6 +133,7 @@ impl AmqpConnection {
             ending_channels: Vec::new(),
             phase: AmqpConnectionPhase::Greeting,
             is_blocked: false,
+            knows_block: false,
             is_used: peer.protocol == Protocol::Stomp,
             is_ended: false,
             notices: Vec::new(),
@@ -145,7 +148,7 @@ impl AmqpConnection {
     pub fn enter(&mut self, phase: AmqpConnectionPhase) {
         self.phase = phase;
         // Only a running connection is blocked.
-        self.is_blocked = false;
+        (self.is_blocked, self.knows_block) = (false, false);
     }
 
     /// Whether no channel may handle input.
@@ -451,12 +454,17 @@ impl AmqpConnection {
         scope.cx.commands.push(self.session, command);
     }
 
-    /// Blocks a connection that tries to publish during an alarm; the message stays unread.
+    /// Blocks a connection that tries to publish during an alarm, or beyond its rate; the message stays unread.
     pub fn block_publisher(&mut self, scope: &mut AmqpScope<'_, '_>) {
         let alarms = scope.shell.alarms(scope.cx);
         // In RabbitMQ's words.
         let reason = match (alarms.memory, alarms.disk) {
-            (false, false) => return,
+            // Clients take `connection.blocked` for an outage, so a rate does not send it.
+            (false, false) => {
+                let is_running = self.phase == AmqpConnectionPhase::Running;
+                self.is_blocked |= is_running && !scope.cx.may_publish(self.session);
+                return;
+            }
             (true, false) => "low on memory",
             (false, true) => "low on disk",
             (true, true) => "low on memory & disk",
@@ -465,14 +473,16 @@ impl AmqpConnection {
             return;
         }
         self.is_blocked = true;
-        if self.client.capabilities().connection_blocked {
+        self.knows_block = self.client.capabilities().connection_blocked;
+        if self.knows_block {
             self.send(0, &Method::ConnectionBlocked { reason }, scope);
         }
     }
 
-    /// The alarm has ended.
+    /// The alarm has ended, or the rate allows more.
     pub fn unblock(&mut self, scope: &mut AmqpScope<'_, '_>) {
-        if std::mem::take(&mut self.is_blocked) && self.client.capabilities().connection_blocked {
+        self.is_blocked = false;
+        if std::mem::take(&mut self.knows_block) {
             self.send(0, &Method::ConnectionUnblocked, scope);
         }
     }

@@ -6,6 +6,7 @@
 //!
 //! - for space, if [`ParkedFrames`] is full
 //! - for the end of an alarm, if the next frame belongs to a message
+//! - for the rate of its virtual host or user, if the next frame begins a message
 //! - for all channels, if the client closes the connection: its earlier messages must be stored
 //! - for an outside backend to decide the rights for a method
 //!
@@ -158,14 +159,16 @@ impl AmqpInput {
 
     /// The first frame of the input, if an alarm is raised. Then a frame that belongs to a message
     /// stays unread, because the buffered messages of many connections could otherwise fill the
-    /// memory that consumers need to drain queues.
+    /// memory that consumers need to drain queues. The same holds for the first frame of a message beyond a rate.
     fn frame_during_alarm<'b>(
         &self,
         input: &'b [u8],
         connection: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> Option<NextFrame<'b>> {
-        if !scope.shell.alarms(scope.cx).any() || connection.phase() != AmqpConnectionPhase::Running
+        let has_alarm = scope.shell.alarms(scope.cx).any();
+        if !(has_alarm || scope.cx.lacks_allowance(connection.session))
+            || connection.phase() != AmqpConnectionPhase::Running
         {
             return None;
         }
@@ -176,14 +179,19 @@ impl AmqpInput {
         };
         let has_content = match frame.kind() {
             Ok(FrameKind::Method) => frame.payload.starts_with(&BASIC_PUBLISH),
-            Ok(FrameKind::Header | FrameKind::Body) => true,
+            Ok(FrameKind::Header | FrameKind::Body) => has_alarm,
             Ok(FrameKind::Heartbeat) | Err(_) => false,
         };
+        // Content for a closed channel is discarded; the channel's close-ok may follow it.
+        let is_message = has_content && connection.channels.contains(frame.channel.0);
+        if is_message && !has_alarm && scope.cx.may_publish(connection.session) {
+            // The codec needs the frames of a small message together.
+            return None;
+        }
         Some(NextFrame {
             channel: frame.channel,
             octets: input.get(..consumed)?,
-            // Content for a closed channel is discarded; the channel's close-ok may follow it.
-            is_message: has_content && connection.channels.contains(frame.channel.0),
+            is_message,
         })
     }
 

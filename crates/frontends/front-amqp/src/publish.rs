@@ -77,6 +77,8 @@ impl AmqpConnection {
         content: &Content<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        let bytes = content.properties.as_bytes().len() + content.body.len();
+        scope.cx.count_publish(self.session, 1, bytes);
         if let Some(upload) = content.buffer {
             scope.cx.commands.lend_upload(upload);
         }

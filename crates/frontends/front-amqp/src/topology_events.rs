@@ -8,7 +8,7 @@ use std::sync::Arc;
 use amqp::{AmqpValue, Table, TableRef};
 use broker::topology::{
     Address, Binding, BindingTarget, ComponentParameter, NamespaceSpec, PolicyLayer, PolicySpec,
-    Queue, Topology, TopologyFact, UserSpec,
+    PublishRate, Queue, Topology, TopologyFact, UserSpec,
 };
 use declarations::rabbitmq::equivalence::erlang;
 use declarations::rabbitmq::queue_type::{self, QUEUE_TYPE};
@@ -196,18 +196,22 @@ pub(crate) fn of(
 /// The names and values of limits.
 type LimitList<const N: usize> = [(&'static str, Option<u64>); N];
 
-fn vhost_limits(spec: &NamespaceSpec) -> LimitList<3> {
+fn vhost_limits(spec: &NamespaceSpec) -> LimitList<5> {
     [
         ("max-connections", spec.connections_max),
         ("max-queues", spec.queues_max),
         ("max-stored-bytes", spec.stored_bytes_max),
+        (PublishRate::MESSAGES, spec.publish_rate.messages),
+        (PublishRate::BYTES, spec.publish_rate.bytes),
     ]
 }
 
-fn user_limits(user: &UserSpec) -> LimitList<2> {
+fn user_limits(user: &UserSpec) -> LimitList<4> {
     [
         ("max-connections", user.connections_max),
         ("max-channels", user.channels_max),
+        (PublishRate::MESSAGES, user.publish_rate.messages),
+        (PublishRate::BYTES, user.publish_rate.bytes),
     ]
 }
 

@@ -38,7 +38,12 @@ pub(crate) trait TargetNode {
 
     /// Whether the sender gets more credit. After a `false`, [`Amqp10Session::review_credit`] asks again.
     fn takes_more(&self, scope: &Amqp10Scope<'_, '_>) -> bool {
-        !scope.shell.alarms(scope.cx).any()
+        !self.publishes() || !scope.shell.alarms(scope.cx).any()
+    }
+
+    /// Whether its messages are publishes, which alarms and rates hold back.
+    fn publishes(&self) -> bool {
+        true
     }
 
     fn detached(&self, _end: LinkEnding, _scope: &mut Amqp10Scope<'_, '_>) {}

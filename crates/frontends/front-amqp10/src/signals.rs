@@ -35,7 +35,7 @@ impl Amqp10Connection {
             Signal::Timer => self.on_timer(scope),
             Signal::BatchEnd => self.finish(scope),
             Signal::Unblocked => {
-                scope.client.bytes_during_alarm = 0;
+                (scope.client.bytes_during_alarm, self.awaits_rate) = (0, false);
                 self.review_credit(scope);
             }
             Signal::Close(reason) => close(reason, scope),

@@ -63,6 +63,8 @@ pub(crate) struct MqttConnection {
     pub counters: ClientCounters,
     pub statistics: Option<Box<StatisticsWatch>>,
     pub awaits_alarm: bool,
+    /// When a client that waits for its rate gets a PINGRESP.
+    pub pong_due: Option<SteadyTime>,
     /// The next packet, or the opening of the session, waits for an outside backend.
     pub awaits_rights: bool,
     /// Whether there is something to do when the batch ends.
@@ -114,6 +116,7 @@ impl MqttConnection {
             counters: ClientCounters::default(),
             statistics: None,
             awaits_alarm: false,
+            pong_due: None,
             awaits_rights: false,
             has_work: false,
             input: InputGate::Open,
@@ -214,6 +217,10 @@ impl MqttConnection {
             };
             if scope.shell.alarms(scope.cx).any() && matches!(packet, MqttPacket::Publish(_)) {
                 self.awaits_alarm = true;
+                break;
+            }
+            if matches!(packet, MqttPacket::Publish(_)) && !scope.cx.may_publish(self.session) {
+                self.await_rate(scope);
                 break;
             }
             if self.rights.is_asked() {
@@ -456,6 +463,17 @@ impl MqttConnection {
         (ms > 0).then(|| self.last_input.plus(ms))
     }
 
+    /// The client's PINGREQ may be far behind the waiting message. So it gets answers without being read.
+    #[cold]
+    fn await_rate(&mut self, scope: &mut MqttScope<'_, '_>) {
+        self.awaits_alarm = true;
+        let interval_ms = u64::from(self.terms.keep_alive_s) * 1000 / 3;
+        if self.pong_due.is_none() && interval_ms > 0 {
+            self.pong_due = Some(scope.cx.steady_now().plus(interval_ms));
+            self.set_timer(scope);
+        }
+    }
+
     pub fn set_timer(&mut self, scope: &mut MqttScope<'_, '_>) {
         let limits = self.silence_limit(scope).into_iter();
         let statistics = self.statistics.as_ref().map(|it| it.due);
@@ -464,6 +482,7 @@ impl MqttConnection {
             .chain(self.feeds.pace_check)
             .chain(statistics)
             .chain(deferred)
+            .chain(self.pong_due)
             .min();
         self.timer = at.map(coarse);
     }
@@ -481,6 +500,10 @@ impl MqttConnection {
                 false => "no CONNECT has arrived in time",
             };
             return Err(MqttFault::new(MqttReason::KEEP_ALIVE_TIMEOUT, text));
+        }
+        if self.pong_due.take_if(|at| *at <= now).is_some() && self.awaits_alarm {
+            self.send(&MqttPacket::PingResp, scope);
+            self.await_rate(scope);
         }
         if self.feeds.pace_check.take_if(|at| *at <= now).is_some() {
             self.check_pace(scope);

@@ -319,6 +319,8 @@ impl MqttConnection {
         if publish.qos == Qos::AtMostOnce {
             shared.router.routing.check_body(publish.payload.len())?;
         }
+        let bytes = publish.topic.len() + publish.properties.bytes().len() + publish.payload.len();
+        cx.count_publish(self.session, 1, bytes);
         for counters in [&mut shared.traffic, &mut self.counters] {
             counters.publish(publish.topic.len() + publish.payload.len());
             counters.dropped += u64::from(!outcome.has_route && !publish.retain);

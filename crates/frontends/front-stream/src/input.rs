@@ -17,6 +17,7 @@ pub(crate) enum StreamWait {
     FewerConfirms,
     /// The answers to all its messages.
     AllConfirms,
+    /// The end of an alarm, or the rate of its virtual host or user.
     Alarm,
     /// The memory that all connections share.
     Room,

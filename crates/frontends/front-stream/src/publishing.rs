@@ -209,6 +209,8 @@ impl StreamConnection {
                 topology.limit_met(self.session, Limit::STORED_BYTES);
             }
             Some(StreamWait::Alarm)
+        } else if !scope.cx.may_publish(self.session) {
+            Some(StreamWait::Alarm)
         } else if self.unconfirmed.is_full(&shared.settings) {
             Some(StreamWait::FewerConfirms)
         } else if shared.room.reserve(self.session, bytes) {
@@ -279,13 +281,17 @@ impl StreamConnection {
         };
         let first = take(unpacked)?;
         let others = std::iter::from_fn(|| unpacked.is_none().then(|| take(None).ok()?)?);
+        let allowed = usize::try_from(cx.publishable_messages(self.session)).unwrap_or(usize::MAX);
         cx.commands.append(
             self.session,
             permit,
             append,
-            first.into_iter().chain(others),
+            first
+                .into_iter()
+                .chain(others.take(allowed.saturating_sub(1))),
         );
 
+        cx.count_publish(self.session, messages, bytes);
         let price = messages as u64 * cost::PACKED + records as u64 * cost::COMMAND;
         cx.topology.work().charge(price);
         for counters in [&mut self.counters, &mut shared.traffic] {

@@ -32,6 +32,7 @@ mod limits;
 mod memory;
 mod output;
 mod parts;
+mod rates;
 mod recording;
 mod served;
 mod turns;
@@ -63,6 +64,7 @@ use crate::input_turns::WaitingInput;
 use crate::internal_event::{InternalEvent, RecordReaders};
 use crate::output_budget::OutputBudget;
 use crate::predecessors::has_names;
+use crate::publish_rates::SharedRates;
 pub use parts::{AccessControl, ConnectionBuffers, Engine};
 use turns::Turns;
 
@@ -97,6 +99,7 @@ pub struct EventLoop<E, C, A> {
     blocked: Arc<BlockedPublishers>,
     decisions: Decisions,
     shares: InputShares,
+    rates: SharedRates,
     expiries: Expiries,
     memory: ClientMemory,
     turns: Turns,
@@ -132,6 +135,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             blocked: Arc::default(),
             decisions: Decisions::default(),
             shares: InputShares::default(),
+            rates: SharedRates::default(),
             expiries: Expiries::default(),
             turns: Turns::default(),
             entropy: Box::new(entropy),
@@ -149,6 +153,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.blocked = Arc::default();
         self.decisions = Decisions::default();
         self.shares = InputShares::default();
+        self.rates = SharedRates::default();
         self.expiries = Expiries::default();
         self.memory = ClientMemory::new(self.engine.topology().memory());
         self.turns = Turns::default();
@@ -176,6 +181,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let own = [
             self.engine.deadline(),
             self.shares.deadline(),
+            self.rates.borrow().deadline(self.engine.topology()),
             self.expiries.deadline(self.ahead_ms),
             self.decisions.deadline(),
             self.memory_deadline(),
@@ -228,6 +234,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                 (frontend.expect("every connection has a front end")).grants_expired(session, cx);
             }
         });
+        let rates_due = self.rates.get_mut().deadline(self.engine.topology());
+        if rates_due.is_some_and(|at| at <= self.now) {
+            self.grant_due_rates();
+        }
         self.check_output();
         self.check_memory();
         self.must_advance |= self.engine.deadline().is_some_and(|at| at <= self.now);
@@ -304,6 +314,9 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// How many new bytes of a connection this turn may take. `None`: none, until
     /// [`EventLoop::take_released`] or [`EventLoop::next_to_read`] names it.
     pub fn read_bytes_max(&mut self, session: SessionId) -> Option<usize> {
+        if self.engine.topology().has_publish_rates() && self.frees_last_input(session) {
+            return None;
+        }
         if self.decisions.holds(session) || !self.has_turn(session, WaitingInput::InSocket) {
             return None;
         }
@@ -474,6 +487,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// The front end no longer has the connection.
     fn forget(&mut self, session: SessionId) {
         self.shares.closed(session);
+        (self.rates.get_mut()).forget(session, self.engine.topology(), self.now);
         self.expiries.leave(session);
         self.turns.input.closed(session);
         self.decisions.closed(session);
@@ -657,6 +671,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             expiries: &mut self.expiries,
             memory: &mut self.memory,
             turns: &mut self.turns.input,
+            rates: &self.rates,
             conversions: &self.turns.conversions,
             share: topology.work().share(),
             session: SessionId::default(),

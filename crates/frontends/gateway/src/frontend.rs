@@ -221,6 +221,9 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// end starts without any.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
 
+    /// A session that was [slowed](Context::may_publish) may publish again.
+    fn rate_granted(&mut self, _session: SessionId, _cx: &mut Context<'_>) {}
+
     /// Closes a connection because its node is drained or stops, or its login backend decides nothing. Its unsettled
     /// deliveries must only be released.
     fn dismiss(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {

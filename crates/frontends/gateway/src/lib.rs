@@ -42,6 +42,7 @@ pub mod observation;
 pub mod operated;
 pub mod output_budget;
 pub mod predecessors;
+pub mod publish_rates;
 pub mod refused_change;
 pub mod report;
 pub mod resume;

@@ -15,6 +15,7 @@ use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::node::{PublisherPace, PublisherPaces};
 use broker::topology::QueueType;
 use gateway::frontend::Alarms;
+use gateway::publish_rates::{PublishAmount, RateGrant, RateRequest};
 use gateway::refused_change::{ChangeKind, RefusedChange};
 use gateway::report::{
     AmqpConnectionReport, ChannelReport, ChurnCounters, ConnectionReport, ConnectionState,
@@ -81,6 +82,7 @@ pub enum ClientOrder {
     /// A login waits for what the socket has received so far. With a number for the answer, which is a frame of the
     /// worker's trunk.
     CheckInput(SessionId, u64),
+    Rate(RateGrant),
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -111,6 +113,8 @@ pub enum ClientReport {
     Answer(u64, Box<WorkerAnswer>),
     /// The last lead has traced its messages.
     Traced(NamespaceId),
+    /// Only while a limit is set, which needs machine version 7.
+    Rate(RateRequest),
 }
 
 wire_with! {
@@ -127,6 +131,9 @@ wire_structs! {
     Alarms { memory, disk }
     PublisherPaces { is_shared, slowed }
     RefusedChange { kind, name, reason }
+    PublishAmount { messages, bytes }
+    RateGrant { session, amount }
+    RateRequest { session, namespace, user, granted, used, wanted, message_bytes }
 
     WorkerAnswer { connections, left_out, transferred, consumers, counters, traffic, churn, addresses }
     AddressCounters { published, unroutable, held }
@@ -159,6 +166,7 @@ wire_enums! {
         6 => Flush(session),
         7 => Ask(number, question),
         50 => CheckInput(session, number),
+        170 => Rate(grant),
     }
     ClientReport {
         1 => Restarted,
@@ -173,6 +181,7 @@ wire_enums! {
         10 => Closed(session, bytes),
         11 => Answer(number, answer),
         12 => Traced(namespace),
+        170 => Rate(request),
     }
     PublisherPace {
         1 => Free,

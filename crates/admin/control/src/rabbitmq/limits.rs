@@ -1,7 +1,7 @@
 //! The limits of virtual hosts and users, as RabbitMQ names them.
 
 use api::rabbitmq::RabbitLimits;
-use broker::topology::NamespaceSpec;
+use broker::topology::{NamespaceSpec, PublishRate};
 use serde_json::{Map, Value};
 
 use super::terms::{JsonTerm, Pairs};
@@ -11,6 +11,12 @@ const QUEUES: &str = "max-queues";
 /// RabbitMQ has no such limit.
 const STORED_BYTES: &str = "max-stored-bytes";
 const CHANNELS: &str = "max-channels";
+pub(crate) const OF_USER: [&str; 4] = [
+    CONNECTIONS,
+    CHANNELS,
+    PublishRate::MESSAGES,
+    PublishRate::BYTES,
+];
 
 /// Stands for a negative number. It is never reached, and is read back as -1: tools compare what they
 /// read with what they have set.
@@ -37,6 +43,8 @@ pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
         (CONNECTIONS, spec.connections_max),
         (QUEUES, spec.queues_max),
         (STORED_BYTES, spec.stored_bytes_max),
+        (PublishRate::MESSAGES, spec.publish_rate.messages),
+        (PublishRate::BYTES, spec.publish_rate.bytes),
     ];
     let set = limits.into_iter();
     set.filter_map(|(name, limit)| Some((name.to_owned(), shown(limit?))))
@@ -55,11 +63,23 @@ pub(crate) fn check_stored_bytes(max: Option<i64>) -> Result<(), String> {
 
 /// Replaces all limits of a virtual host. A negative number is no limit.
 pub fn set(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(), String> {
-    let limits = read(limits, [CONNECTIONS, QUEUES, STORED_BYTES], "limits")?;
-    let [.., stored_bytes] = limits;
+    let names = [
+        CONNECTIONS,
+        QUEUES,
+        STORED_BYTES,
+        PublishRate::MESSAGES,
+        PublishRate::BYTES,
+    ];
+    let limits = read(limits, names, "limits")?;
+    let [_, _, stored_bytes, ..] = limits;
     check_stored_bytes(stored_bytes)?;
-    [spec.connections_max, spec.queues_max, spec.stored_bytes_max] =
-        limits.map(|max| max.map(stored));
+    [
+        spec.connections_max,
+        spec.queues_max,
+        spec.stored_bytes_max,
+        spec.publish_rate.messages,
+        spec.publish_rate.bytes,
+    ] = limits.map(|max| max.map(stored));
     Ok(())
 }
 
@@ -71,9 +91,16 @@ pub fn change(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(
     set(spec, &all)
 }
 
-/// The limits of connections and channels that are given for a user.
-pub fn of_user(limits: &Map<String, Value>) -> Result<[Option<i64>; 2], String> {
-    read(limits, [CONNECTIONS, CHANNELS], "user-limits")
+/// The limits that are given for a user: of connections, channels, and messages and bytes per second.
+pub fn of_user(limits: &Map<String, Value>) -> Result<[Option<i64>; 4], String> {
+    read(limits, OF_USER, "user-limits")
+}
+
+/// Changes the limits of messages and of bytes that are given. A negative number removes one.
+pub(crate) fn change_rate(rate: &mut PublishRate, messages: Option<i64>, bytes: Option<i64>) {
+    for (limit, given) in [(&mut rate.messages, messages), (&mut rate.bytes, bytes)] {
+        *limit = given.map_or(*limit, |max| u64::try_from(max).ok());
+    }
 }
 
 /// Reads the limits with these names, and refuses others. `table` is RabbitMQ's name for all.

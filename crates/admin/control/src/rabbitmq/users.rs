@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use api::rabbitmq::{RabbitLimits, RabbitPermission, RabbitTopicPermission, RabbitUser};
 use broker::topology::{
-    NamespaceAccess, TopicPermissionSpec, Topology, TopologyScope, UserOrigin, UserSpec,
+    NamespaceAccess, PublishRate, TopicPermissionSpec, Topology, TopologyScope, UserOrigin,
+    UserSpec,
 };
 use config::{PasswordRule, password};
 use declarations::rocketmq::acl_entry::entry_line;
@@ -115,6 +116,14 @@ impl UserDefinition {
             channels_max: self
                 .limit("max-channels")?
                 .or(known.and_then(|it| it.channels_max)),
+            publish_rate: PublishRate {
+                messages: self
+                    .limit(PublishRate::MESSAGES)?
+                    .or(known.and_then(|it| it.publish_rate.messages)),
+                bytes: self
+                    .limit(PublishRate::BYTES)?
+                    .or(known.and_then(|it| it.publish_rate.bytes)),
+            },
             signing_secret: known.and_then(|known| secret_after_change(known, &hash)),
             origin: known.map_or(UserOrigin::Runtime, origin_after_change),
             is_disabled: self
@@ -173,6 +182,8 @@ pub fn limits(user: &UserSpec) -> RabbitLimits {
     let limits = [
         ("max-connections", user.connections_max),
         ("max-channels", user.channels_max),
+        (PublishRate::MESSAGES, user.publish_rate.messages),
+        (PublishRate::BYTES, user.publish_rate.bytes),
     ];
     let set = limits.into_iter();
     set.filter_map(|(name, limit)| Some((name.to_owned(), shown(limit?))))

@@ -181,6 +181,12 @@ pub struct VhostRow {
     pub max_queues: Option<u64>,
     pub max_connections: Option<u64>,
     pub max_stored_bytes: Option<u64>,
+    /// In messages per second.
+    #[serde(default)]
+    pub max_publish_rate: Option<u64>,
+    /// In bytes per second.
+    #[serde(default)]
+    pub max_publish_bytes_rate: Option<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -194,6 +200,12 @@ pub struct UserRow {
     pub from_configuration: bool,
     pub max_connections: Option<u64>,
     pub max_channels: Option<u64>,
+    /// In messages per second.
+    #[serde(default)]
+    pub max_publish_rate: Option<u64>,
+    /// In bytes per second.
+    #[serde(default)]
+    pub max_publish_bytes_rate: Option<u64>,
     /// RabbitMQ's names of the limits that its tools have set to -1, which is no limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unlimited: Vec<String>,

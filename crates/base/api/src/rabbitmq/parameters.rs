@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use super::FreeFields;
 
-/// The limits that are set, by name: `max-connections`, `max-queues`, `max-stored-bytes` or `max-channels`.
+/// The limits that are set, by name: `max-connections`, `max-queues`, `max-stored-bytes`, `max-channels`,
+/// `max-publish-rate` or `max-publish-bytes-rate`.
 /// -1 is no limit.
 pub type RabbitLimits = BTreeMap<String, i64>;
 

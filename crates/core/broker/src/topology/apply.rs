@@ -151,6 +151,8 @@ impl Topology {
             TopologyFact::GroupSet { id, spec } => self.set_group(*id, spec),
             TopologyFact::GroupRemoved { id } => self.remove_group(*id),
             TopologyFact::UserSet(spec) => {
+                let old = self.user(&spec.name).map(|it| it.publish_rate);
+                self.limited_rates.replace(old, Some(spec.publish_rate));
                 self.users
                     .insert_mut(Arc::clone(&spec.name), Arc::new(spec.clone()));
                 match spec.needs_permissions {
@@ -163,6 +165,8 @@ impl Topology {
             }
             TopologyFact::UserRemoved { name } => {
                 self.has_had_users = true;
+                let old = self.user(name).map(|it| it.publish_rate);
+                self.limited_rates.replace(old, None);
                 self.users.remove_mut(name);
                 self.unrestricted_users.remove_mut(name);
                 self.remove_grants_of_user(name);

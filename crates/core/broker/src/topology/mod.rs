@@ -67,6 +67,7 @@ mod plan_address;
 mod plan_policy;
 mod policy;
 mod policy_index;
+mod publish_rate;
 mod queue_options;
 mod reachability;
 mod removal_plan;
@@ -131,6 +132,7 @@ pub use permission::{
 pub use plan::{TopologyAnswer, TopologyPlan};
 pub use policy::*;
 pub use policy_index::Policy;
+pub use publish_rate::PublishRate;
 pub use queue_options::*;
 pub use retired_groups::RETIRED_GROUPS_MAX;
 pub use route::{Hold, Route};
@@ -266,6 +268,7 @@ pub struct Topology {
     component_counts: component::ParameterCounts,
     /// The policies of the open namespaces.
     policy_count: usize,
+    limited_rates: publish_rate::LimitedRates,
     /// Permissions and topic permissions.
     permission_count: usize,
     /// The namespaces in which each user has one of these.
@@ -342,6 +345,7 @@ impl Topology {
             shared_settings: None,
             component_counts: Default::default(),
             policy_count: 0,
+            limited_rates: publish_rate::LimitedRates::default(),
             permission_count: 0,
             grants: RedBlackTreeMapSync::new_sync(),
             bindings: RedBlackTreeMapSync::new_sync(),

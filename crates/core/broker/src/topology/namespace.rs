@@ -16,6 +16,7 @@ use super::options::UnknownOption;
 use super::permission::{Permission, TopicPermission};
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
 use super::policy_index::PolicyIndex;
+use super::publish_rate::PublishRate;
 use super::queue_options::QueueType;
 use super::removal_plan::RemovalPlan;
 use super::spec::{AddressSpec, QueueSpec, TopologyFact};
@@ -41,6 +42,7 @@ pub struct NamespaceSpec {
     pub queues_max: Option<u64>,
     /// With this many bytes of messages, it [is full](Topology::is_full).
     pub stored_bytes_max: Option<u64>,
+    pub publish_rate: PublishRate,
     /// The type of queues that are declared without one.
     pub queue_type: QueueType,
     pub unknown_options: Box<[UnknownOption]>,
@@ -57,6 +59,7 @@ impl NamespaceSpec {
             connections_max: None,
             queues_max: None,
             stored_bytes_max: None,
+            publish_rate: PublishRate::default(),
             queue_type: QueueType::default(),
             unknown_options: Box::default(),
         }
@@ -244,6 +247,8 @@ impl Topology {
     /// Creates a namespace with its predeclared addresses, or changes its declaration.
     pub(super) fn set_namespace(&mut self, id: NamespaceId, spec: &NamespaceSpec) {
         self.counters.namespace = self.counters.namespace.max(id.0 + 1);
+        let old = self.namespaces.get(&id).map(|it| it.spec.publish_rate);
+        self.limited_rates.replace(old, Some(spec.publish_rate));
         if let Some(known) = self.namespaces.get_mut(&id) {
             known.spec = Arc::new(spec.clone());
             return;
@@ -290,6 +295,8 @@ impl Topology {
         self.policy_count -= namespace.names.policies.len();
         self.remove_component_parameters(id);
         self.remove_grants_in_namespace(id);
+        let old = self.namespaces.get(&id).map(|it| it.spec.publish_rate);
+        self.limited_rates.replace(old, None);
         self.namespaces.remove_mut(&id);
     }
 }
@@ -317,6 +324,7 @@ impl Topology {
                 self.limits().namespaces,
             )?;
         }
+        self.check_publish_rate(spec.publish_rate)?;
         check_namespace_texts(spec, known.map(|known| &*known.spec))?;
         let id = known.map_or(NamespaceId(self.counters.namespace), |known| known.id);
         let created = known.is_none();

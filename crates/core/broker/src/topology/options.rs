@@ -180,6 +180,8 @@ stored_options! {
         16 => channels_max,
         32 => is_disabled,
         140 => home,
+        170 => publish_rate.messages,
+        172 => publish_rate.bytes,
     }
     PermissionSpec {
         2 => namespace,
@@ -203,6 +205,8 @@ stored_options! {
         10 => queues_max,
         12 => stored_bytes_max,
         50 => queue_type,
+        170 => publish_rate.messages,
+        172 => publish_rate.bytes,
     }
 }
 

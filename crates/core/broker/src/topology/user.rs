@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::Topology;
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
+use super::publish_rate::PublishRate;
 use super::spec::TopologyFact;
 use super::text_limits::check_user_texts;
 use crate::node::MACHINE_VERSION_SEVENTH;
@@ -55,6 +56,8 @@ pub struct UserSpec {
     pub connections_max: Option<u64>,
     /// The maximum number of channels on all connections; checked by the front ends that have some.
     pub channels_max: Option<u64>,
+    /// For all namespaces together.
+    pub publish_rate: PublishRate,
     /// The name of the namespace that the user enters where a protocol names none. It outlasts that namespace.
     pub home: Option<Arc<str>>,
     pub unknown_options: Box<[UnknownOption]>,
@@ -108,6 +111,7 @@ impl UserSpec {
             needs_permissions: false,
             connections_max: None,
             channels_max: None,
+            publish_rate: PublishRate::default(),
             home: None,
             unknown_options: Box::default(),
         }
@@ -135,6 +139,7 @@ impl Topology {
             }
             check_room("users", self.user_count(), self.limits().users)?;
         }
+        self.check_publish_rate(spec.publish_rate)?;
         check_user_texts(spec, known.map(|known| &**known))?;
         if let Some(home) = &spec.home {
             self.check_new_name(home)?;

@@ -73,9 +73,11 @@ impl LocalTarget {
     }
 
     fn is_free(&self, cx: &EndContext<'_, '_>) -> bool {
-        self.session
-            .as_ref()
-            .is_some_and(|it| !it.is_busy() && !cx.alarms(it.namespace).any())
+        self.session.as_ref().is_some_and(|it| {
+            !it.is_busy()
+                && !cx.alarms(it.namespace).any()
+                && cx.cx.may_publish_as(it.id, it.namespace, None)
+        })
     }
 
     /// Returns whether the message has a destination.
@@ -86,6 +88,7 @@ impl LocalTarget {
         cx: &mut EndContext<'_, '_>,
     ) -> Result<bool, BridgedError> {
         let session = self.session().id;
+        cx.cx.count_publish(session, 1, record.native.len());
         let (exchange, key) = self.route.of(record);
         let address = methods::exchange(cx.cx.names, exchange)?;
         let mut envelope = new_envelope(exchange, key, record, cx)?;

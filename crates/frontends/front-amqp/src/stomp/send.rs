@@ -250,6 +250,7 @@ impl StompAdapter {
             self.steps.push_back(AdapterStep::Repeat);
             return Ok(FrameProgress::Repeat);
         }
+        (scope.cx).count_publish(conn.session, 1, properties.len() + size);
         if let Some(place) = statistics {
             self.request_statistics(frame, place, reply_queue, conn, scope)?;
             return Ok(FrameProgress::Consumed);

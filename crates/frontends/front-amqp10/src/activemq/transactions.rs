@@ -129,8 +129,8 @@ impl TargetNode for TransactionCoordinator {
     }
 
     /// Consumers must be able to commit during an alarm.
-    fn takes_more(&self, _scope: &Amqp10Scope<'_, '_>) -> bool {
-        true
+    fn publishes(&self) -> bool {
+        false
     }
 
     fn detached(&self, _end: LinkEnding, scope: &mut Amqp10Scope<'_, '_>) {

@@ -59,6 +59,8 @@ pub(crate) struct Amqp10Connection {
     is_read_paused: bool,
     /// The next frame waits for an outside backend.
     is_undecided: bool,
+    /// The next frame begins a message, and waits for the rate of its virtual host or user.
+    pub awaits_rate: bool,
     /// The broker's session has ended.
     is_ended: bool,
     /// The client's first header was that of AMQP, and is answered after the login.
@@ -117,9 +119,10 @@ impl Amqp10Connection {
             || self.is_blocked(client)
     }
 
-    /// Whether the input waits for the end of an alarm.
+    /// Whether the input waits for the end of an alarm, or for a rate.
     fn is_blocked(&self, client: &Amqp10ClientState) -> bool {
-        client.bytes_during_alarm > ALARM_BYTES_MAX && self.phase == Amqp10Phase::Running
+        (client.bytes_during_alarm > ALARM_BYTES_MAX || self.awaits_rate)
+            && self.phase == Amqp10Phase::Running
     }
 
     /// Handles a protocol header or a frame, and returns its size. `None` if it is incomplete or has no valid size.
@@ -140,7 +143,12 @@ impl Amqp10Connection {
         if let Err(error) = self.frame(&frame, scope) {
             scope.client.fail(error);
         }
-        Some(if self.is_undecided { 0 } else { frame.size })
+        let is_slowed = self.awaits_rate && self.phase == Amqp10Phase::Running;
+        Some(if self.is_undecided || is_slowed {
+            0
+        } else {
+            frame.size
+        })
     }
 
     fn protocol_header(&mut self, header: [u8; 8], scope: &mut Amqp10Scope<'_, '_>) {
@@ -188,6 +196,16 @@ impl Amqp10Connection {
             && self.frame_must_wait(frame.channel, (performative, payload), scope)
         {
             self.is_undecided = true;
+            return Ok(());
+        }
+        if scope.cx.lacks_allowance(scope.client.session)
+            && let (Amqp10Phase::Running, Performative::Transfer(transfer)) =
+                (self.phase, performative)
+            && (self.sessions.get(&frame.channel))
+                .is_some_and(|it| it.begins_publish(transfer.handle))
+            && !scope.cx.may_publish(scope.client.session)
+        {
+            self.awaits_rate = true;
             return Ok(());
         }
         match (self.phase, performative) {

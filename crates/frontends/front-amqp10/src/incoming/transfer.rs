@@ -30,6 +30,12 @@ enum TransferStage {
 }
 
 impl Amqp10Session {
+    /// Whether the next frame of this link begins a message that counts for a rate.
+    pub fn begins_publish(&self, handle: u32) -> bool {
+        let link = self.incoming.get(&handle);
+        link.is_some_and(|it| it.unfinished.is_none() && it.node.publishes())
+    }
+
     pub fn transfer(
         &mut self,
         transfer: &Transfer<'_>,
@@ -81,6 +87,9 @@ impl Amqp10Session {
                 return Ok(());
             }
         };
+        if scope.cx.topology.has_publish_rates() && node.publishes() {
+            (scope.cx).count_publish(scope.client.session, 1, message.payload.len());
+        }
         let interceptors = &scope.shared.settings.interceptors;
         if interceptors.stamps_all() {
             stamped = interceptors.stamp_amqp10(message.payload, scope.cx.system_now());

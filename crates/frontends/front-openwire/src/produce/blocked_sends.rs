@@ -1,4 +1,4 @@
-//! Holds back sends while an alarm is raised, or while their destination or their store is full.
+//! Holds back sends while an alarm is raised, while their destination or their store is full, or beyond their rate.
 //!
 //! Messages are buffered here in their stored form, and their response (Response or ProducerAck) is
 //! delayed. The commit of a transaction with messages waits, too, and so does the removal of a
@@ -10,7 +10,8 @@
 //! before it acknowledges.
 //!
 //! Senders that wait for no response continue to send, so the buffer is limited. When it is full,
-//! the socket is no longer read, as in ActiveMQ.
+//! the socket is no longer read, as in ActiveMQ. A rate stops the reading at the first such send, because its sender
+//! may close the socket next.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -104,7 +105,11 @@ impl BlockedSends {
 
     /// Whether commands that add messages may have to wait.
     fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
-        !self.is_resuming && (scope.alarms().any() || scope.jms.may_be_full() || !self.is_empty())
+        !self.is_resuming
+            && (scope.alarms().any()
+                || scope.jms.may_be_full()
+                || !self.is_empty()
+                || scope.cx.lacks_allowance(scope.session))
     }
 
     /// Buffers a message or lets it fail. `None`: it may be sent.
@@ -130,7 +135,9 @@ impl BlockedSends {
             return Some(Err(failure));
         }
         self.keep_blocked(BlockedCommand::Message { record, base }, space, scope);
-        if self.is_full() && !self.is_read_paused {
+        let may_leave = !base.response_required || scope.wire.stomp.is_some();
+        let is_slowed = may_leave && scope.cx.lacks_allowance(scope.session);
+        if (is_slowed || self.is_full()) && !self.is_read_paused {
             self.is_read_paused = true;
             scope.cx.connections.pause_reading(scope.session);
         }
@@ -190,7 +197,7 @@ impl BlockedSends {
     ) -> SpaceVerdict {
         if scope.alarms().any() {
             space.judge(sessions, consumers, scope)
-        } else if self.commands.is_empty() {
+        } else if self.commands.is_empty() && scope.cx.may_publish(scope.session) {
             self.judge_next(space, sessions, consumers, scope)
         } else {
             SpaceVerdict::Wait(None)
@@ -225,7 +232,10 @@ impl BlockedSends {
         if let Some((count, bytes)) = self.bytes_of(&command) {
             *count += bytes;
         }
-        match scope.alarms().any() || !self.commands.is_empty() {
+        match scope.alarms().any()
+            || !self.commands.is_empty()
+            || scope.cx.lacks_allowance(scope.session)
+        {
             true => self.commands.push_back(BlockedSend { command, space }),
             false => self.hold(BlockedSend { command, space }),
         }
@@ -273,6 +283,10 @@ impl BlockedSends {
             && !scope.wire.waiting.is_retrying()
             && !scope.wire.lifecycle.is_closing()
         {
+            let is_removal = matches!(self.commands.front()?.command, BlockedCommand::Remove(_));
+            if !is_removal && !scope.cx.may_publish(scope.session) {
+                return None;
+            }
             let mut kept = self.commands.pop_front()?;
             let verdict = match kept.command {
                 BlockedCommand::Remove(_)

@@ -116,6 +116,7 @@ impl PreparedMessage {
         consumers: &mut OpenwireConsumers,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
+        scope.cx.count_publish(scope.session, 1, self.record.len());
         if !self.further_parts.is_empty() {
             return self.publish_composite(consumers, scope);
         }

@@ -56,6 +56,7 @@ impl PreparedMessage {
             }),
             if_deleted: IfDeleted::Notify,
         };
+        scope.cx.count_publish(scope.session, 1, self.record.len());
         let commands = &mut scope.cx.commands;
         commands.publish(scope.session, self.permit, publish, &[&self.record]);
     }

@@ -256,7 +256,11 @@ impl ConnectionParts {
         if self.producer.is_held() {
             self.continue_sends(scope);
         }
+        if !self.producer.slowed.is_empty() {
+            self.continue_slowed(scope);
+        }
         while !self.producer.is_held()
+            && !self.producer.slowed.holds_input()
             && let Some(rest) = input.next_frame(at, scope.cx)
             && let Some((size, command)) = self.input.next_frame(rest, scope)
         {
@@ -283,6 +287,19 @@ impl ConnectionParts {
         }
     }
 
+    #[cold]
+    fn continue_slowed(&mut self, scope: &mut RocketmqScope<'_, '_>) {
+        while !self.producer.is_held()
+            && let Some(send) = self.producer.slowed.next(&mut self.input.liveness, scope)
+        {
+            scope.continue_request(send.responder);
+            self.producer.slowed.is_resuming = true;
+            self.handle_again(send.responder, &send.frame, Vec::new(), scope);
+            self.producer.slowed.is_resuming = false;
+            scope.cx.topology.work().charge(cost::COMMAND);
+        }
+    }
+
     pub fn on_signal(&mut self, signal: Signal<'_>, scope: &mut RocketmqScope<'_, '_>) {
         let (session, is_closed) = (scope.caller.session, matches!(signal, Signal::Closed));
         if let Signal::Close(reason) = signal
@@ -293,7 +310,14 @@ impl ConnectionParts {
         }
         match signal {
             Signal::ShowedLife => self.input.liveness.count_input(scope.cx),
-            Signal::Timer => self.input.close_if_idle(session, scope.cx),
+            Signal::Timer => {
+                if self.producer.slowed.holds_input() {
+                    self.input.liveness.count_input(scope.cx);
+                }
+                self.input.close_if_idle(session, scope.cx);
+                self.continue_slowed(scope);
+            }
+            Signal::Unblocked => self.continue_slowed(scope),
             // Remoting has no farewell, and the server closes the socket.
             Signal::Close(CloseReason::Stopping) => {}
             Signal::Close(reason) => self.input.close(session, &reason.to_string(), scope.cx),
@@ -303,8 +327,7 @@ impl ConnectionParts {
             Signal::LoginFinished(_)
             | Signal::RightsDecided
             | Signal::RightsChanged
-            | Signal::BatchEnd
-            | Signal::Unblocked => {}
+            | Signal::BatchEnd => {}
         }
         if is_closed || self.input.is_closing() {
             self.producer.drop_held();
@@ -334,7 +357,9 @@ impl Connection for RocketmqConnection {
     fn buffered_bytes(&self) -> BufferedBytes {
         BufferedBytes {
             unfinished: 0,
-            kept: self.parts.deferred.bytes() + self.parts.producer.held_bytes(),
+            kept: self.parts.deferred.bytes()
+                + self.parts.producer.held_bytes()
+                + self.parts.producer.slowed.bytes(),
         }
     }
 

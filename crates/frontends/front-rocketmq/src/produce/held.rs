@@ -92,5 +92,6 @@ impl RocketmqProducer {
     /// The connection ends. No message of its unfinished batch is stored.
     pub fn drop_held(&mut self) {
         self.held = None;
+        self.slowed = Default::default();
     }
 }

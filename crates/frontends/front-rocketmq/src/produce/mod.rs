@@ -19,6 +19,7 @@ pub(crate) mod retry;
 mod retry_limit;
 pub(crate) mod send;
 mod send_target;
+pub(crate) mod slowed;
 pub(crate) mod storing;
 mod unique;
 
@@ -33,6 +34,7 @@ pub(crate) struct RocketmqProducer {
     /// Without deliveries.
     counters: ClientCounters,
     held: Option<Box<held::HeldSends>>,
+    pub slowed: slowed::SlowedSends,
 }
 
 impl RocketmqProducer {
@@ -56,6 +58,7 @@ impl RocketmqProducer {
         let counted = PartitionId::new(half_topic, scope.caller.broker_group, 0);
         traffic.put(counted, native, 1, false, scope.cx.now, user);
         self.counters.publish(native.len());
+        (scope.cx).count_publish(scope.caller.session, 1, native.len());
     }
 
     /// Counts messages that are stored, of which the producer is informed.

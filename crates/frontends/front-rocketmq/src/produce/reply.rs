@@ -106,7 +106,12 @@ impl RocketmqProducer {
             let permit = send::permit_for(&target, permit, scope)?;
             place = Some((target.address, scope.shared.partition_of(&target)?, permit));
         }
+        if self.slowed.delay(request, scope)? {
+            return Ok(());
+        }
         let properties = header.properties.as_deref().unwrap_or_default();
+        let bytes = properties.len() + request.command.body.len();
+        scope.cx.count_publish(responder.session, 1, bytes);
         check_size(request.command.body, properties, &scope.shared.settings)?;
         let producer = RemotingProperties::new(properties).get(name::REPLY_TO_CLIENT);
         let producer = producer.ok_or_else(|| {

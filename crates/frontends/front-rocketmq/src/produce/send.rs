@@ -83,7 +83,8 @@ impl RocketmqProducer {
         if scope.caller.identity.is_grpc {
             header.queue_id = grpc::choose_queue(request, &header.topic, scope)?;
         }
-        let refused = if header.topic.starts_with(topic::RETRY_PREFIX) {
+        let is_retry = header.topic.starts_with(topic::RETRY_PREFIX);
+        let refused = if is_retry {
             margin_error(scope)
         } else {
             blocked_error(scope)
@@ -99,12 +100,15 @@ impl RocketmqProducer {
         let partition = scope.shared.partition_of(&target)?;
         let is_batch = is_batch(request, &header);
         // All requests that have waited for a topic are executed in one call.
-        if self.is_held() || is_batch && scope.cx.is_turn_over() {
+        if self.is_held() || is_batch && scope.cx.is_turn_over() && !self.slowed.is_resuming {
             let send = WaitingSend {
                 responder,
                 frame: request.frame.to_vec(),
             };
             self.hold_sends([send].into(), scope);
+            return Ok(());
+        }
+        if (is_batch || !is_retry) && self.slowed.delay(request, scope)? {
             return Ok(());
         }
         if is_batch {
@@ -208,6 +212,11 @@ impl RocketmqProducer {
                 Some(scope.shared.pending.add(draft.responder, continuation)?)
             };
             self.store(&draft.store_target(due), token, &native, scope);
+            if scope.cx.topology.has_publish_rates()
+                && !draft.topic.starts_with(topic::RETRY_PREFIX)
+            {
+                (scope.cx).count_publish(scope.caller.session, 1, native.len());
+            }
             Ok(())
         });
         scope.shared.buffers.record = native;

@@ -12,6 +12,7 @@ use broker::topology::Topology;
 use crate::access::Access;
 use crate::frontend::Connections;
 use crate::output_budget::OutputBudget;
+use crate::publish_rates::RateGrant;
 use crate::served::CoreView;
 
 /// The node with its log.
@@ -116,6 +117,11 @@ pub trait ConnectionBuffers: Connections {
         false
     }
 
+    /// Whether the peer is gone, so that the socket is read to its end in any case.
+    fn is_reset(&self, _session: SessionId) -> bool {
+        false
+    }
+
     /// The memory of input that has left the socket, and was not offered to the front end yet.
     fn read_ahead_bytes(&self, _session: SessionId) -> usize {
         0
@@ -136,6 +142,9 @@ pub trait ConnectionBuffers: Connections {
 
     /// Sends the state to those workers if it has changed. Then takes the events of their connections out of the list.
     fn pass_to_workers(&mut self, _: CoreView<'_>, _events: &mut Vec<Event>, _: &dyn Records) {}
+
+    /// Passes a grant to the worker that serves its session, if there is one.
+    fn grant_served(&mut self, _grant: RateGrant) {}
 
     /// Has the worker that serves a connection tell its client why it is closed. `false`: none serves it.
     fn disconnect_served(&mut self, _session: SessionId, _reason: &str) -> bool {

@@ -12,6 +12,7 @@ use broker::work::cost;
 use super::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use crate::frontend::{FrontendKind, Peer};
 use crate::frontends::Frontends;
+use crate::publish_rates::PublishRates;
 use crate::served::{CoreState, CoreView, LoopSeed, ServedEvents, TrunkEngine, WorkerReach};
 
 impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
@@ -82,6 +83,7 @@ impl<C: ConnectionBuffers, A: AccessControl> EventLoop<TrunkEngine, C, A> {
         let engine = TrunkEngine::new(seed.state.clone());
         let mut event_loop = EventLoop::new(engine, connections, frontends, access, entropy);
         event_loop.turns.transit = Some(seed.state.topology.memory().add_worker());
+        event_loop.rates = PublishRates::of_worker().into();
         event_loop.follow_core(seed.state, &[]);
         event_loop
     }

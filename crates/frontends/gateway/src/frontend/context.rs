@@ -18,6 +18,7 @@ use crate::clock::{Clocks, SteadyTime};
 use crate::expiry::Expiries;
 use crate::guard::{Decisions, Exception, GuardedCommands};
 use crate::input_turns::InputTurns;
+use crate::publish_rates::SharedRates;
 
 /// What a front end may use during a call.
 pub struct Context<'a> {
@@ -54,6 +55,7 @@ pub struct Context<'a> {
     pub(crate) memory: &'a mut ClientMemory,
     pub(crate) conversions: &'a Conversions,
     pub(crate) turns: &'a mut InputTurns,
+    pub(crate) rates: &'a SharedRates,
     /// The work that this call may do.
     pub(crate) share: WorkShare,
     /// The connection that the shell runs.

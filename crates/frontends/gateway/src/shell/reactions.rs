@@ -55,6 +55,10 @@ impl<S: Service> Frontend for S {
         send(self, session, Signal::RightsDecided, cx);
     }
 
+    fn rate_granted(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        send(self, session, Signal::Unblocked, cx);
+    }
+
     fn decisions_expired(&mut self, session: SessionId) {
         self.shell_mut().indexes.unreviewed.add_connection(session);
     }

@@ -22,7 +22,8 @@ pub enum Signal<'a> {
     Timer,
     /// The batch ends, and the connection [has work](super::Connection::has_work).
     BatchEnd,
-    /// The alarms that have [blocked](super::Connection::is_blocked) the connection have ended.
+    /// The alarms that have [blocked](super::Connection::is_blocked) the connection have ended, or its
+    /// [rate](crate::publish_rates) allows more. The other cause may still hold.
     Unblocked,
     /// The connection must tell its client why, as far as the protocol can, and close. It may be closing already.
     Close(CloseReason<'a>),

@@ -73,6 +73,8 @@ pub struct Connection {
     writable: bool,
     /// The peer has closed its side: read until the end, even after a short read.
     pub peer_closed: bool,
+    /// The peer is gone. Reading continues to the end, even if it was paused.
+    pub is_reset: bool,
     /// `Command::Hold` was sent and not revoked.
     pub delivery_paused: bool,
     /// The front end left bytes unread while many were unsent, perhaps for that reason.
@@ -254,6 +256,7 @@ impl Connection {
             readable: false,
             writable: true,
             peer_closed: false,
+            is_reset: false,
             delivery_paused: false,
             backpressured: false,
             read_paused: false,
@@ -318,6 +321,7 @@ impl Connection {
             false => PeerNews::None,
         };
         self.peer_closed |= is_closed;
+        self.is_reset |= is_hung_up;
         self.readable |= event.is_readable || is_closed;
         self.writable |= event.is_writable || is_hung_up;
         news

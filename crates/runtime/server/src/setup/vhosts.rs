@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
-use broker::topology::{NamespaceSpec, QueueType, Topology, TopologyChange};
+use broker::topology::{NamespaceSpec, PublishRate, QueueType, Topology, TopologyChange};
 use config::{DefaultQueueType, ServerConfig, VhostConfig};
 
 use crate::mailbox::{ControlHandle, LoopEnded};
@@ -73,6 +73,10 @@ fn spec(vhost: &VhostConfig, known: Option<&NamespaceSpec>) -> NamespaceSpec {
         connections_max: vhost.max_connections.or(known.connections_max),
         queues_max: vhost.max_queues.or(known.queues_max),
         stored_bytes_max: vhost.max_stored_bytes.or(known.stored_bytes_max),
+        publish_rate: PublishRate {
+            messages: vhost.max_publish_rate.or(known.publish_rate.messages),
+            bytes: vhost.max_publish_bytes_rate.or(known.publish_rate.bytes),
+        },
         queue_type: queue_type(vhost.default_queue_type),
         ..known
     }
@@ -103,6 +107,18 @@ fn follow(vhost: &VhostConfig, applied: &VhostConfig, known: &NamespaceSpec) -> 
             new.stored_bytes_max,
             known.stored_bytes_max,
         ),
+        publish_rate: PublishRate {
+            messages: changed(
+                old.publish_rate.messages,
+                new.publish_rate.messages,
+                known.publish_rate.messages,
+            ),
+            bytes: changed(
+                old.publish_rate.bytes,
+                new.publish_rate.bytes,
+                known.publish_rate.bytes,
+            ),
+        },
         queue_type: changed(old.queue_type, new.queue_type, known.queue_type),
         ..known
     }

@@ -8,6 +8,7 @@ mod clients;
 mod crowds;
 mod expected;
 mod memory;
+mod rates;
 mod scene;
 mod tenants;
 
@@ -23,7 +24,7 @@ use scene::{BYSTANDER, SUBJECT, Scene, Wire, round_trip, without_noise};
 
 type Play = fn(Wire, &Expected);
 
-const EVENTS: [(&str, Play); 23] = [
+const EVENTS: [(&str, Play); 26] = [
     ("deleted user", deleted_user),
     ("disabled user", disabled_user),
     ("deleted virtual host", deleted_vhost),
@@ -35,6 +36,9 @@ const EVENTS: [(&str, Play); 23] = [
     ("alarm", alarm),
     ("full virtual host", tenants::full_vhost),
     ("another full virtual host", tenants::full_neighbour),
+    ("publish rate", rates::shared_rate),
+    ("publish rate in bytes", rates::bytes_of_a_user),
+    ("publish rate of 0", rates::stopped),
     ("shortage of memory", memory::shortage),
     ("uploads in line", memory::uploads_in_line),
     ("stalled upload", memory::stalled_upload),

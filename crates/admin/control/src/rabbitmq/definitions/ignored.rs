@@ -41,7 +41,7 @@ pub(super) fn of_object(category: &str, known: &str, object: &Value) -> Vec<Stri
     let mut reasons = Vec::from_iter(unknown(object, &words(known)));
     let arguments = object["arguments"].as_object();
     match (category, arguments) {
-        ("users", _) => reasons.extend(inside("limits", &["max-connections", "max-channels"])),
+        ("users", _) => reasons.extend(inside("limits", &crate::rabbitmq::limits::OF_USER)),
         ("vhosts", _) => reasons.extend(inside("metadata", &words(METADATA))),
         ("parameters", _) if object["component"] == OPERATOR_POLICY_COMPONENT => {
             reasons.extend(inside("value", &PolicyRule::KEYS));

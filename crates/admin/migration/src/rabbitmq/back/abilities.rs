@@ -6,7 +6,7 @@ type Version = (u32, u32);
 
 const NEVER: Version = (u32::MAX, 0);
 /// The first version with a key of policies, or with its argument. A key that is not listed is older than 3.8.
-const KEYS_SINCE: [(&str, Version); 15] = [
+const KEYS_SINCE: [(&str, Version); 17] = [
     ("consumer-disconnected-timeout", (4, 3)),
     ("consumer-timeout", (3, 12)),
     ("dead-letter-strategy", (3, 10)),
@@ -17,6 +17,8 @@ const KEYS_SINCE: [(&str, Version); 15] = [
     ("history-bytes", NEVER),
     ("max-age", (3, 9)),
     ("max-delivery-rate", NEVER),
+    ("max-publish-bytes-rate", NEVER),
+    ("max-publish-rate", NEVER),
     ("max-stored-bytes", NEVER),
     ("message-group-by", NEVER),
     ("stream-filter-size-bytes", (3, 13)),

@@ -333,6 +333,16 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
         ),
         (
             TopologyFact::UserSet(UserSpec {
+                publish_rate: crate::topology::PublishRate {
+                    messages: Some(1),
+                    bytes: Some(2),
+                },
+                ..UserSpec::created("u")
+            }),
+            "0109 0175 0a0102 0c0101 aa010101 ac010102 00",
+        ),
+        (
+            TopologyFact::UserSet(UserSpec {
                 home: Some("v".into()),
                 ..UserSpec::created("u")
             }),

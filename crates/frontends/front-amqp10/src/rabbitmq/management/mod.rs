@@ -159,8 +159,8 @@ impl TargetNode for ManagementTarget {
     }
 
     /// An alarm may need a purge or a deletion.
-    fn takes_more(&self, _scope: &Amqp10Scope<'_, '_>) -> bool {
-        true
+    fn publishes(&self) -> bool {
+        false
     }
 }
 

@@ -208,6 +208,16 @@ fn changed_fields(user: &UserSpec, before: Option<&UserSpec>) -> Value {
             user.channels_max != known.channels_max,
             user.channels_max.map(u64::cast_signed).into(),
         ),
+        (
+            "max_publish_rate",
+            user.publish_rate.messages != known.publish_rate.messages,
+            user.publish_rate.messages.map(u64::cast_signed).into(),
+        ),
+        (
+            "max_publish_bytes_rate",
+            user.publish_rate.bytes != known.publish_rate.bytes,
+            user.publish_rate.bytes.map(u64::cast_signed).into(),
+        ),
     ];
     let changed = fields.into_iter().filter(|(_, is_changed, _)| *is_changed);
     let changed = changed.map(|(name, _, value)| (name.to_owned(), value));

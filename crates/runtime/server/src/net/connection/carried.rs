@@ -356,12 +356,14 @@ impl Connection {
             // The table has taken it.
             TrunkFrame::InputChecked { .. } => {}
             // Reading must continue even if it was paused, to find the end.
-            TrunkFrame::HungUp => (self.peer_closed, self.read_paused) = (true, false),
+            TrunkFrame::HungUp => {
+                (self.peer_closed, self.is_reset, self.read_paused) = (true, true, false);
+            }
             TrunkFrame::Broken => (carried.is_broken, must_flush) = (true, true),
             TrunkFrame::Close => {
                 carried.is_cut |= !carried.is_ended && !self.peer_closed;
                 (carried.is_ended, carried.is_broken, must_flush) = (true, true, true);
-                (self.peer_closed, self.read_paused) = (true, false);
+                (self.peer_closed, self.is_reset, self.read_paused) = (true, true, false);
             }
             TrunkFrame::KeepAlive
             | TrunkFrame::Link(_)

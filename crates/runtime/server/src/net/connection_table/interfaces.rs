@@ -20,6 +20,7 @@ use gateway::frontend::{
 };
 use gateway::output_budget::OutputBudget;
 use gateway::predecessors::ArrivingLogin;
+use gateway::publish_rates::RateGrant;
 use gateway::refused_change::RefusedChange;
 use gateway::served::CoreView;
 use reattach::clients::ClientOrder;
@@ -348,6 +349,10 @@ impl ConnectionBuffers for ConnectionTable {
         }
     }
 
+    fn is_reset(&self, session: SessionId) -> bool {
+        self.get(session).is_some_and(|it| it.is_reset)
+    }
+
     fn is_read_paused(&self, session: SessionId) -> bool {
         self.get(session).is_some_and(|it| it.read_paused)
     }
@@ -371,6 +376,15 @@ impl ConnectionBuffers for ConnectionTable {
 
     fn pass_to_workers(&mut self, view: CoreView<'_>, all: &mut Vec<Event>, stored: &dyn Records) {
         self.pass_to_hosts(view, all, stored);
+    }
+
+    fn grant_served(&mut self, grant: RateGrant) {
+        if let Some(host) = self
+            .get(grant.session)
+            .and_then(|it| Some(it.entry()?.host))
+        {
+            self.hosts.order(host, ClientOrder::Rate(grant));
+        }
     }
 
     fn disconnect_served(&mut self, session: SessionId, reason: &str) -> bool {

@@ -115,6 +115,7 @@ impl ConnectionTable {
             if has_last_input && !connection.is_carried() && connection.pending_close.is_none() {
                 // The poll has not told of the reset yet.
                 (connection.readable, connection.peer_closed) = (true, true);
+                connection.is_reset = true;
                 self.queue_read(slot);
             }
             self.close(session, CloseMode::Now);

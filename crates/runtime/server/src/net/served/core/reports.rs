@@ -66,6 +66,7 @@ pub(crate) trait HostReports: TableOwner {
             }
             ClientReport::Held(session, true) => connections.pause_reading(session),
             ClientReport::Held(session, false) => connections.resume_reading(session),
+            ClientReport::Rate(request) => self.event_loop().rate_requested(request),
             ClientReport::PeerClosed(session) => {
                 if let Some(entry) = connections.of(session) {
                     entry.peer_closed = true;

@@ -327,6 +327,7 @@ impl HostedClients {
                 SocketFlush::Portion | SocketFlush::Partial => {}
                 SocketFlush::Broken => {
                     connection.drop_output();
+                    connection.is_reset = true;
                     if !std::mem::replace(&mut client.is_broken, true) {
                         self.broken.push(session);
                     }
@@ -461,6 +462,11 @@ impl ConnectionBuffers for HostedClients {
 
     fn measure_unsent(&mut self, session: SessionId) -> Option<usize> {
         Some(self.client(session)?.connection.held_output())
+    }
+
+    fn is_reset(&self, session: SessionId) -> bool {
+        let client = self.clients.get(&session);
+        client.is_some_and(|it| it.connection.is_reset)
     }
 
     fn is_read_paused(&self, session: SessionId) -> bool {

@@ -109,6 +109,7 @@ impl Host {
             (ClientOrder::Disconnect(session, reason), Some(event_loop)) => {
                 event_loop.disconnect(session, &reason);
             }
+            (ClientOrder::Rate(grant), Some(event_loop)) => event_loop.rate_granted(grant),
             (ClientOrder::Cut(session), _) => self.end_client(session, SocketEnd::Now),
             (ClientOrder::Flush(session), Some(event_loop)) => {
                 if let Some(client) = event_loop.connections.touch(session) {
@@ -123,7 +124,7 @@ impl Host {
                 let answer = Box::new(self.answer(&question));
                 self.link.report(ClientReport::Answer(number, answer));
             }
-            (ClientOrder::Disconnect(..) | ClientOrder::Flush(_), None) => {}
+            (ClientOrder::Disconnect(..) | ClientOrder::Flush(_) | ClientOrder::Rate(_), None) => {}
         }
         None
     }

@@ -10,6 +10,7 @@ use gateway::client_memory::SWEEP_MS;
 use gateway::event_loop::EventLoop;
 use gateway::frontend::Connections;
 use gateway::served::{LoopSeed, ServedEvents, TrunkEngine};
+use reattach::clients::ClientReport;
 
 use super::clients::{HostedClients, SocketEnd};
 use super::transit::LinkTransit;
@@ -211,6 +212,9 @@ impl HostedLoop {
     /// Lets the front end finish the commands so far. They go on collecting until they are taken.
     pub fn collect(&mut self) {
         self.event_loop.collect();
+        let requests = self.event_loop.take_rate_requests();
+        let reports = &mut self.event_loop.connections.reports;
+        reports.extend(requests.into_iter().map(ClientReport::Rate));
         self.note_line();
     }
 
