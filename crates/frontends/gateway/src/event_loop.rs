@@ -89,6 +89,7 @@ pub struct EventLoop<E, C, A> {
     /// The node must be advanced even without commands.
     pub must_advance: bool,
     pub flow_watch: FlowWatch,
+    pub rates: SharedRates,
     pub frontends: Frontends,
     pub access: A,
     pub clocks: Clocks,
@@ -99,7 +100,6 @@ pub struct EventLoop<E, C, A> {
     blocked: Arc<BlockedPublishers>,
     decisions: Decisions,
     shares: InputShares,
-    rates: SharedRates,
     expiries: Expiries,
     memory: ClientMemory,
     turns: Turns,
@@ -314,7 +314,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// How many new bytes of a connection this turn may take. `None`: none, until
     /// [`EventLoop::take_released`] or [`EventLoop::next_to_read`] names it.
     pub fn read_bytes_max(&mut self, session: SessionId) -> Option<usize> {
-        if self.engine.topology().has_publish_rates() && self.frees_last_input(session) {
+        if self.engine.topology().has_publish_rates()
+            && self.connections.is_reset(session)
+            && self.free_last_input(session)
+        {
             return None;
         }
         if self.decisions.holds(session) || !self.has_turn(session, WaitingInput::InSocket) {

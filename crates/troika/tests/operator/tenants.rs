@@ -115,6 +115,44 @@ fn each_tool_sets_the_limit_of_stored_bytes() {
 }
 
 #[test]
+fn each_tool_sets_the_publish_rates() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let file = "[[vhosts]]\nname = \"shop\"\nmax_publish_rate = 5";
+    fs::write(dir.join("troika.toml"), file).unwrap();
+    let (_server, api) = start(dir);
+    let rates = |list: &str, name: &str| {
+        let all = json(dir, list);
+        ["max_publish_rate", "max_publish_bytes_rate"]
+            .map(|it| row(&all, "name", name)[it].as_u64())
+    };
+    let limits = || [rates("vhost list", "shop"), rates("user list", "ann")];
+    add_user(api, "ann", "management", ".*");
+    done(dir, "vhost add shop --max-publish-bytes-rate 6");
+    done(
+        dir,
+        r#"rabbitmqctl set_user_limits ann {"max-publish-rate":7}"#,
+    );
+    let path = "/user-limits/ann/max-publish-bytes-rate";
+    assert_eq!(call(api, GUEST, "PUT", path, r#"{"value":8}"#).status, 204);
+    let all = [[Some(5), Some(6)], [Some(7), Some(8)]];
+    assert_eq!(limits(), all);
+    fs::write(dir.join("saved.json"), done(dir, "definitions export")).unwrap();
+    done(
+        dir,
+        r#"rabbitmqctl set_vhost_limits -p shop {"max-publish-rate":9}"#,
+    );
+    done(dir, "user limits ann --max-publish-rate=-1");
+    done(
+        dir,
+        "rabbitmqctl clear_user_limits ann max-publish-bytes-rate",
+    );
+    assert_eq!(limits(), [[Some(9), None], [None, None]]);
+    done(dir, "definitions import saved.json");
+    assert_eq!(limits(), all);
+}
+
+#[test]
 fn only_the_limits_of_rabbitmq_take_any_negative_number() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

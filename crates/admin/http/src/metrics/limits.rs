@@ -44,5 +44,16 @@ pub(super) fn write_vhosts(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Sc
             out.sample(&[("vhost", &vhost.name)], max as f64)?;
         }
     }
+    let handle = &scrape.node.control.handle;
+    let slowed = handle.ask_in_any_role(|view| view.event_loop.rates.borrow().slowed_sessions())?;
+    let help =
+        "Connections of a virtual host that wait for its publish rate, or for that of their user";
+    out.begin((PREFIX, "vhost_slowed_publishers"), Gauge, help);
+    for (id, count) in slowed {
+        out.sample(
+            &[("vhost", scrape.topology.namespace_name(id))],
+            count as f64,
+        )?;
+    }
     Ok(())
 }

@@ -41,11 +41,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         }
     }
 
-    /// The server reads a socket that is reset to its end, and then drops what the front end has not taken. So that
-    /// input waits for no rate. Returns whether the socket must wait for the input that was read before.
+    /// A connection is about to end, which drops what its front end has not taken. So its input waits for no rate any
+    /// more. Returns whether the socket must wait for the input that was read before.
     #[cold]
-    pub(super) fn frees_last_input(&mut self, session: SessionId) -> bool {
-        let has_waited = self.connections.is_reset(session) && self.rates.get_mut().exempt(session);
+    pub fn free_last_input(&mut self, session: SessionId) -> bool {
+        let has_waited = self.rates.get_mut().exempt(session);
         if has_waited {
             self.interrupt(session);
             self.with_frontend(session, |it, cx| it.rate_granted(session, cx));

@@ -180,6 +180,14 @@ impl RateLines {
         }
     }
 
+    pub fn has(&self, session: SessionId) -> bool {
+        self.places.contains_key(&session)
+    }
+
+    pub fn waiting(&self) -> impl Iterator<Item = &RateRequest> {
+        self.lines.values().flat_map(|line| line.waiting.values())
+    }
+
     pub fn leave(&mut self, session: SessionId) {
         if let Some((party, ticket)) = self.places.remove(&session)
             && let Some(line) = self.lines.get_mut(&party)

@@ -20,7 +20,8 @@
 //!
 //! # Caveats
 //!
-//! The input of a socket that is reset cannot wait, so it passes as an excess. A new lead begins with full buckets.
+//! The last input of a connection cannot wait if its socket is reset, or if its client logs in again. It then passes as
+//! an excess. A new lead begins with full buckets.
 
 mod lines;
 
@@ -82,11 +83,11 @@ struct Allowance {
 
 /// The state of one event loop.
 #[derive(Default)]
-pub(crate) struct PublishRates {
+pub struct PublishRates {
     allowances: IdMap<SessionId, Allowance>,
     /// The open request of each session that waits.
     waiting: BTreeMap<SessionId, RateRequest>,
-    /// The sessions whose sockets are reset.
+    /// The sessions whose input would be dropped if it waited.
     exempt: BTreeSet<SessionId>,
     keeper: BucketKeeper,
 }
@@ -241,6 +242,29 @@ impl PublishRates {
         allowance.map(|it| it.renew(grant.amount, now)).is_some()
     }
 
+    /// Whether a session of any event loop waits in a line. Only the core knows.
+    pub fn is_in_line(&self, session: SessionId) -> bool {
+        matches!(&self.keeper, BucketKeeper::Own(lines) if lines.has(session))
+    }
+
+    /// How many sessions wait in each namespace. Only the core knows.
+    pub fn slowed_sessions(&self) -> BTreeMap<NamespaceId, u64> {
+        let mut counts = BTreeMap::new();
+        if let BucketKeeper::Own(lines) = &self.keeper {
+            for request in lines.waiting() {
+                *counts.entry(request.namespace).or_default() += 1;
+            }
+        }
+        counts
+    }
+
+    /// Whether a limit has applied to the last message of a session of this event loop.
+    pub fn is_limited(&self, session: SessionId) -> bool {
+        self.allowances
+            .get(&session)
+            .is_some_and(|it| it.is_limited)
+    }
+
     /// The session waits no more. Returns whether it has been waiting.
     pub fn exempt(&mut self, session: SessionId) -> bool {
         self.exempt.insert(session) && self.leave_line(session)
@@ -327,7 +351,7 @@ impl PublishRates {
 }
 
 /// Front ends ask from code that only reads its context.
-pub(crate) type SharedRates = RefCell<PublishRates>;
+pub type SharedRates = RefCell<PublishRates>;
 
 impl Context<'_> {
     /// Whether the next message may be published now. If not, the session waits in line, and its front end gets

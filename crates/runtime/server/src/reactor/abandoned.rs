@@ -21,7 +21,9 @@ impl Reactor {
     pub(super) fn sweep_held(&mut self) {
         if self.held_deadline().is_some_and(|at| at <= Instant::now()) {
             let uploads = self.event_loop.waiting_uploads();
-            for session in (self.event_loop.connections).sweep_held(Instant::now(), uploads) {
+            let (table, rates) = (&mut self.event_loop.connections, &self.event_loop.rates);
+            let is_slowed = |session| rates.borrow().is_in_line(session);
+            for session in table.sweep_held(Instant::now(), uploads, is_slowed) {
                 self.topology().limit_met(session, ABANDONED);
             }
         }

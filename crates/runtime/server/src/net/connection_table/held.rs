@@ -2,7 +2,8 @@
 //!
 //! Such a connection is *abandoned*. It counts for no limit of its user, virtual host or listener any more. Its unread
 //! messages are still stored if the block ends within [`ABANDONED_MAX`]. After that, or when a new client needs its
-//! place, it is closed. None of these messages was confirmed.
+//! place, it is closed. None of these messages was confirmed. One that only waits for its
+//! [rate](gateway::publish_rates) has no time limit.
 //!
 //! The end of a stream can be stuck behind bytes that do not fit the socket. So a held socket gets TCP's keepalive,
 //! which finds a peer that has given up.
@@ -78,7 +79,12 @@ impl ConnectionTable {
 
     /// One step of a sweep. `uploads` are the connections that wait for memory, which no front end has paused.
     /// Returns those that have waited too long, and are being closed.
-    pub fn sweep_held(&mut self, now: Instant, mut uploads: Vec<SessionId>) -> Vec<SessionId> {
+    pub fn sweep_held(
+        &mut self,
+        now: Instant,
+        mut uploads: Vec<SessionId>,
+        is_slowed: impl Fn(SessionId) -> bool,
+    ) -> Vec<SessionId> {
         uploads.sort_unstable();
         uploads.iter().for_each(|session| self.held.begin(*session));
         let from = self.held.next.unwrap_or_default();
@@ -94,7 +100,9 @@ impl ConnectionTable {
         for (session, state) in step {
             let is_upload = uploads.binary_search(&session).is_ok();
             match self.next_held_state(session, state, is_upload, now) {
-                Some(HeldState::Abandoned { since }) if now >= since + ABANDONED_MAX => {
+                Some(HeldState::Abandoned { since })
+                    if now >= since + ABANDONED_MAX && !is_slowed(session) =>
+                {
                     self.set_end_reason(session, END_REASON);
                     self.close(session, CloseMode::Now);
                     self.held.end(session);
@@ -208,7 +216,8 @@ mod tests {
                 table.pause_reading(session);
             }
             let (now, uploads) = (Instant::now(), Vec::from_iter(is_upload.then_some(session)));
-            let sweep = |table: &mut ConnectionTable, at| table.sweep_held(at, uploads.clone());
+            let sweep =
+                |table: &mut ConnectionTable, at| table.sweep_held(at, uploads.clone(), |_| false);
             for sweeps in 0..4 {
                 assert_eq!(sweep(&mut table, now + sweeps * ABANDONED_MAX), []);
             }
@@ -226,6 +235,8 @@ mod tests {
             }
             assert_eq!(table.take_abandoned(), Some((slot, session)));
             assert_eq!(sweep(&mut table, now + ABANDONED_MAX / 2), []);
+            let slowed = table.sweep_held(now + ABANDONED_MAX, uploads.clone(), |_| true);
+            assert_eq!(slowed, []);
             assert_eq!(sweep(&mut table, now + ABANDONED_MAX), [session]);
             assert_eq!(table.take_closing(), [session]);
             assert!(table.of_users.enter(&user, 1) && table.remove(slot).is_some());

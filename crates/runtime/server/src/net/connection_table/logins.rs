@@ -80,6 +80,11 @@ impl<O: TableOwner> EarlierConnections for OwnedConnections<'_, O> {
 
     fn state(&mut self, session: SessionId) -> EarlierState {
         let event_loop = self.0.event_loop();
+        let is_abandoned = event_loop.connections.held.is_abandoned(session);
+        let is_slowed = is_abandoned && event_loop.rates.borrow().is_limited(session);
+        if is_slowed {
+            event_loop.free_last_input(session);
+        }
         let table = &event_loop.connections;
         let Some(connection) = table.get(session) else {
             let is_ending = |node: &Node| has_names(node, session);
@@ -88,7 +93,7 @@ impl<O: TableOwner> EarlierConnections for OwnedConnections<'_, O> {
                 false => EarlierState::Ended,
             };
         };
-        let is_blocked = event_loop.alarms().any() || table.held.is_abandoned(session);
+        let is_blocked = event_loop.alarms().any() || is_abandoned && !is_slowed;
         if connection.read_paused && is_blocked {
             EarlierState::Ended
         } else if connection.peer_closed {
