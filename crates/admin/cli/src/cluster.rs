@@ -6,7 +6,7 @@ use api::affiliation::DroppedData;
 use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, MemberRowKind};
 use api::json::to_json;
 use clap::Subcommand;
-use terminal::say::say;
+use terminal::say::{complain, say};
 use terminal::table::{row, table_below};
 
 use super::ServerOptions;
@@ -128,6 +128,17 @@ pub(super) fn role_line(status: &ClusterStatus) -> String {
     };
     let noun = if status.is_witness { "witness" } else { "node" };
     shown_text(&format!("{noun} {} {role}", status.name))
+}
+
+/// In a cluster, says that an answer covers one node. It writes to the standard error, because scripts read the answer.
+pub(super) fn note_one_node(what: &str, server: &ServerOptions) -> Result<(), CommandFailure> {
+    if let Some(cluster) = server.ask(&api::question::status())?.result.cluster {
+        let node = shown_text(&cluster.name);
+        complain(format_args!(
+            "note: this shows only the {what} of node {node}; each node of the cluster has its own"
+        ));
+    }
+    Ok(())
 }
 
 pub fn print_cluster(status: &ClusterStatus) {

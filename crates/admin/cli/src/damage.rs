@@ -6,6 +6,7 @@ use clap::Subcommand;
 use terminal::say::say;
 
 use super::ServerOptions;
+use super::cluster::note_one_node;
 use super::output::shown_text;
 use crate::failure::CommandFailure;
 
@@ -30,6 +31,7 @@ pub fn report_damage(verb: DamageVerb, server: &ServerOptions) -> Result<(), Com
         ),
     };
     let summary = server.ask_printing_result(&question)?;
+    note_one_node("damage report", server)?;
     if server.is_json() {
         return Ok(());
     }

@@ -3,7 +3,6 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use api::answer::{Diagnosis, Finding, FindingCode};
-use api::cluster::ClusterRole;
 use api::question;
 use terminal::say::say;
 
@@ -20,13 +19,14 @@ pub fn diagnose(server: &ServerOptions) -> Result<(), CommandFailure> {
         return Ok(());
     }
     let version = shown_text(&status.version);
-    match &status.cluster {
-        Some(cluster) if cluster.role != ClusterRole::Leader => say!("Troika {version} is running"),
-        Some(_) | None => say!(
+    if status.lacks_totals {
+        say!("Troika {version} is running");
+    } else {
+        say!(
             "Troika {version} is running with {} and {}",
             count(status.connections as u64, "connection"),
             count(status.queues as u64, "queue")
-        ),
+        );
     }
     if let Some(cluster) = &status.cluster {
         say!("{}", role_line(cluster));

@@ -6,6 +6,7 @@ use clap::Args;
 use terminal::table::{row, table, table_below};
 
 use super::ServerOptions;
+use super::cluster::note_one_node;
 use super::output::{WatchOption, shown_or_dash, shown_text};
 use crate::failure::CommandFailure;
 
@@ -21,6 +22,8 @@ pub struct DiskOptions {
 pub fn disk(options: &DiskOptions) -> Result<(), CommandFailure> {
     options.watch.run(|| {
         let report = options.server.ask_printing_result(&question::disk())?;
+        // Only the leader has all messages of non-durable queues.
+        note_one_node("list of owners", &options.server)?;
         if options.server.is_json() {
             return Ok(());
         }

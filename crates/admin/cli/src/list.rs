@@ -21,6 +21,7 @@ use terminal::say::{complain, say};
 use terminal::table::{table, table_below};
 
 use super::ServerOptions;
+use super::cluster::note_one_node;
 use super::mqtt::mqtt_vhost;
 use super::output::{OutputFormat, WatchOption, print_json, shown, shown_text};
 use super::rates::{measure, with_growth};
@@ -315,6 +316,12 @@ fn print_list(
             let total = result[field!(ListTotal, total)].as_u64();
             let total = total.unwrap_or(rows.len() as u64);
             print_rows(kind, kind.columns.to_vec(), rows, total, server);
+        }
+        if matches!(
+            kind.objects,
+            ListedObjects::Settings | ListedObjects::Certificates
+        ) {
+            note_one_node(kind.name, server)?;
         }
         if options.vhost.is_none() && kind.objects.covers_one_vhost() {
             note_other_vhosts(request.vhost.as_deref().unwrap_or(DEFAULT_VHOST), server)?;

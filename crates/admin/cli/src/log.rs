@@ -10,6 +10,7 @@ use clap::Args;
 use terminal::say::{printable, say};
 
 use super::ServerOptions;
+use super::cluster::note_one_node;
 use super::output::print_json;
 use crate::failure::CommandFailure;
 
@@ -48,6 +49,7 @@ pub fn log(options: &LogOptions) -> Result<(), CommandFailure> {
     let (mut lines, mut next) = options.read(0)?;
     lines.drain(..lines.len().saturating_sub(options.limit));
     options.print(lines);
+    note_one_node("log", &options.server)?;
     if !options.follow {
         return Ok(());
     }

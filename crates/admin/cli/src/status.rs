@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use api::answer::{ProtocolRow, ServerStatus};
-use api::cluster::ClusterRole;
 use api::question;
 use api::request::ControlRequest;
 use clap::Args;
@@ -86,11 +85,8 @@ fn print_status(status: &ServerStatus) {
             rates.redelivered
         );
     }
-    if status
-        .cluster
-        .as_ref()
-        .is_some_and(|cluster| cluster.role != ClusterRole::Leader)
-    {
+    if status.lacks_totals {
+        say!("totals: unknown, because no leader has answered");
         return print_dialects(status);
     }
     let totals = [

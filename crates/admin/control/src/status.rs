@@ -48,6 +48,7 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         disk: disk::measure(&state.handle)?,
         is_suspended: overview.ports.is_suspended,
         hold: crate::hold::status(&topology),
+        lacks_totals: true,
         connections: overview.connections,
         vhosts: 0,
         queues: 0,
@@ -87,6 +88,7 @@ fn count_objects(
     status.queues = topology.queue_count();
     status.bindings = topology.binding_count();
     status.users = topology.user_count();
+    status.lacks_totals = false;
     Ok(())
 }
 

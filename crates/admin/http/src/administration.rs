@@ -11,6 +11,7 @@ use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
 pub(super) fn log(request: &ApiRequest) -> ApiResult<LogExcerpt> {
+    request.note_one_node("log");
     let from = request.query("from").map_or(Ok(0), str::parse);
     let from = from.map_err(|_| ApiError::bad_request("from is no number"))?;
     let (lines, next) = request.node.control.log.lines_from(from);
@@ -39,16 +40,19 @@ pub(super) fn changes(request: &ApiRequest) -> ApiResult<RowList<AuditRow>> {
 }
 
 pub(super) fn settings(request: &ApiRequest) -> ApiResult<Vec<SettingRow>> {
+    request.note_one_node("settings");
     let settings = request.ask(&question::all::<SettingRow>())?;
     Ok(ApiReply::json(&settings.rows))
 }
 
 pub(super) fn certificates(request: &ApiRequest) -> ApiResult<Vec<CertificateRow>> {
+    request.note_one_node("certificates");
     let certificates = request.ask(&question::all::<CertificateRow>())?;
     Ok(ApiReply::json(&certificates.rows))
 }
 
 pub(super) fn report(request: &ApiRequest) -> ApiResult<ServerReport> {
+    request.note_one_node("settings, certificates and log");
     let control = request.control();
     let report = create_report(&|asked| {
         let mut rows = Vec::new();

@@ -242,6 +242,13 @@ pub(super) fn admit(
     };
     // No operation needs the password.
     head.headers.remove(AUTHORIZATION);
+    let warnings = RequestWarnings::default();
+    if outage.is_some() {
+        let node = node.name();
+        warnings.relay(&[format!(
+            "no leader has answered, so this answer covers only node {node}"
+        )]);
+    }
     Ok(ApiRequest {
         memory: node.memory.of_request(user.identity.id(), &topology),
         node,
@@ -255,7 +262,7 @@ pub(super) fn admit(
         guess: turn.guess,
         head,
         body: Bytes::new(),
-        warnings: RequestWarnings::default(),
+        warnings,
         early: Default::default(),
     })
 }

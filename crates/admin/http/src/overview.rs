@@ -95,6 +95,7 @@ fn object_totals(request: &ApiRequest) -> Result<ObjectTotals, ApiError> {
 
 /// RabbitMQ prints the settings of all its applications, as Erlang terms.
 pub(super) fn settings(request: &ApiRequest) -> ApiResult<PlainText> {
+    request.note_one_node("settings");
     let settings = to_json(&request.node.control.environment);
     let settings = JsonTerm(&settings);
     Ok(ApiReply::text(format!("[{{rabbit,{settings}}}]\n")))

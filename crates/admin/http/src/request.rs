@@ -175,6 +175,15 @@ impl ApiRequest {
         }
     }
 
+    /// In a cluster, the reply says that it covers one node.
+    pub fn note_one_node(&self, what: &str) {
+        if self.handle.role() != server::mailbox::NodeRole::Single {
+            let node = self.node.name();
+            self.warnings
+                .relay(&[format!("this answer has only the {what} of node {node}")]);
+        }
+    }
+
     /// The reply warns of the parameters that no operation asks for.
     pub fn query(&self, name: &str) -> Option<&str> {
         self.use_parameter(|given| given == name)

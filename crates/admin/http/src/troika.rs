@@ -47,15 +47,18 @@ pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
 }
 
 pub(super) fn damage(request: &ApiRequest) -> ApiResult<DamageSummary> {
+    request.note_one_node("damage report");
     Ok(ApiReply::json(&request.ask(&question::damage())?.result))
 }
 
 pub(super) fn acknowledge_damage(request: &ApiRequest) -> ApiResult<DamageSummary> {
+    request.note_one_node("damage report");
     let acknowledged = request.ask(&question::acknowledge_damage())?;
     Ok(ApiReply::json(&acknowledged.result))
 }
 
 pub(super) fn disk(request: &ApiRequest) -> ApiResult<DiskReport> {
+    request.note_one_node("list of owners");
     Ok(ApiReply::json(&request.ask(&question::disk())?.result))
 }
 

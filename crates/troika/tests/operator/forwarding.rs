@@ -47,6 +47,7 @@ fn a_follower_answers_like_the_leader() {
     members.step(|_, follower| remote_and_streaming(follower));
     members.step(nodes_and_replicas);
     members.step(own_state);
+    members.step(scope_of_answers);
     members.step(large_bodies);
     members.step(|leader, follower| {
         let refusal = follower.refusal("cluster apply-config")?;
@@ -311,6 +312,43 @@ fn nodes_and_replicas(leader: &SeenMember, follower: &SeenMember) -> Result<(), 
     let policies =
         follower.run("rabbitmq-diagnostics list_policies_with_classic_queue_mirroring")?;
     require!(policies.contains("/\tha"), policies);
+    Ok(())
+}
+
+/// An answer covers the cluster, or says that it covers one node.
+fn scope_of_answers(_: &SeenMember, follower: &SeenMember) -> Result<(), String> {
+    let status = follower.run("status")?;
+    require!(status.contains("\nconnections: "), status);
+    for words in [
+        "log",
+        "damage show",
+        "disk",
+        "list settings",
+        "list certificates",
+    ] {
+        let note = warnings(&follower.dir, words);
+        require!(note.contains(&format!("of node {};", follower.name)), note);
+    }
+    for route in ["log", "damage", "disk", "settings", "certificates"] {
+        let reply = call(
+            follower.at("management"),
+            GUEST,
+            "GET",
+            &format!("/troika/{route}"),
+            "",
+        );
+        require!(
+            reply
+                .head
+                .contains(&format!("of node {}", follower.rabbit())),
+            reply.head
+        );
+    }
+    let page = send(follower.at("metrics"), b"GET /metrics HTTP/1.0\r\n\r\n");
+    require!(
+        page.body.starts_with("# This node does not lead."),
+        page.body
+    );
     Ok(())
 }
 

@@ -89,6 +89,7 @@ impl ControlState {
         };
         add_members(&mut own.cluster, leaders.cluster);
         ServerStatus {
+            lacks_totals: leaders.lacks_totals,
             connections: leaders.connections,
             vhosts: leaders.vhosts,
             queues: leaders.queues,

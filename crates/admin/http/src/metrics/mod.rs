@@ -317,6 +317,9 @@ impl Metrics {
         out: &mut MetricsText<'_>,
     ) -> ScrapeResult {
         let scrape = &Scrape::begin(&self.api.node, view)?;
+        if !scrape.serves {
+            out.comment("This node does not lead. Only the leader reports queues, topics, clients and bridges.");
+        }
         match page {
             MetricsPage::Aggregated if !scrape.serves => {
                 rabbitmq::of_node("aggregated", scrape, out)

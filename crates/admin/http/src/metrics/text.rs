@@ -65,6 +65,11 @@ impl<'a> MetricsText<'a> {
         ));
     }
 
+    /// A line for people, which Prometheus skips.
+    pub fn comment(&mut self, text: &str) {
+        self.write(format_args!("# {text}\n"));
+    }
+
     /// Writes a gauge that has one sample, without labels.
     pub fn gauge(&mut self, name: (&str, &str), help: &str, value: f64) -> ScrapeResult {
         self.begin(name, MetricKind::Gauge, help);

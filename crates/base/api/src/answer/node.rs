@@ -37,7 +37,10 @@ pub struct ServerStatus {
     /// Absent unless the server is held since a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<HoldStatus>,
-    /// Like the other totals, 0 on a node of a cluster that does not lead.
+    /// No leader has answered, so the following totals and `protocols` are not those of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_totals: bool,
+    /// Like the other totals, those of the whole cluster.
     pub connections: usize,
     pub vhosts: usize,
     pub queues: usize,
