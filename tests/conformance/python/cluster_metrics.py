@@ -1,4 +1,4 @@
-"""Prometheus scrapes three nodes, and evaluates the cluster's alert rules and the dashboard's row about it."""
+"""Prometheus scrapes three nodes, and evaluates the cluster's alert rules and the dashboard."""
 
 import json
 import re
@@ -44,7 +44,9 @@ def scrape(s):
         try:
             names(s, prometheus)
             rules(s, prometheus)
-            dashboard(s, prometheus)
+            cluster = dashboard(s, prometheus)
+            traffic(s, prometheus, cluster)
+            election(s, prometheus, cluster)
             failures(s, prometheus)
         finally:
             prometheus.process.kill()
@@ -81,6 +83,34 @@ def dashboard(s, prometheus):
             s.until(f"{panel['title']}: {expression}", has_numbers)
             s.equal([], prometheus.query(expression.replace(cluster, "another")), f"{expression} of another cluster")
         s.ok(panel["title"])
+    return cluster
+
+
+def traffic(s, prometheus, cluster):
+    """The panels that need only the job of the totals have data, whichever node is chosen."""
+    for panel in json.loads((DEPLOY / "grafana/troika.json").read_text())["panels"]:
+        if "Needs the job" in panel.get("description", ""):
+            continue
+        for target in panel.get("targets", []):
+            for server in prometheus.labels("up == 1", "instance"):
+                expression = target["expr"].replace("$cluster", cluster).replace("$instance", server)
+                expression = expression.replace("$__rate_interval", "10s")
+                s.until(f"{panel['title']}: {expression}", lambda query=expression: prometheus.query(query))
+
+
+def election(s, prometheus, cluster):
+    def leaders():
+        return prometheus.labels("troika_cluster_is_leader == 1", "instance")
+
+    s.until("there is one leader", lambda: len(leaders()) == 1)
+    [former] = leaders()
+    node = str(prometheus.servers.index(former))
+    s.operate("kill", node)
+    s.until("another node leads", lambda: leaders() and former not in leaders())
+    traffic(s, prometheus, cluster)
+    s.operate("start", node)
+    s.until("all nodes have a leader", lambda: len(prometheus.query("troika_cluster_has_leader == 1")) == 3)
+    s.ok("traffic after an election")
 
 
 def failures(s, prometheus):

@@ -7,9 +7,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use crate::control::done;
+use serde_json::{Value, json};
+
+use crate::control::{done, json};
+use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, Reply, call, send};
 use crate::server::OperatorServer;
+use crate::waiting::until;
 
 /// Names and types of the metrics of RabbitMQ 4.3.6. Those that do not exist here are left out.
 const RABBITMQ: &str = include_str!("rabbitmq-4.3.6-metrics.txt");
@@ -396,6 +400,153 @@ fn a_hole_is_not_consumed() {
     let value = |name: &str| page.series[&format!("rocketmq_consumer_{name}{labels}")];
     assert_eq!(value("offset"), 1.0);
     assert!((0.001..1000.0).contains(&value("tps")), "{}", value("tps"));
+}
+
+fn declare(api: SocketAddr, queue: &str, arguments: Value) {
+    let body = json!({"durable": true, "arguments": arguments}).to_string();
+    let reply = call(api, GUEST, "PUT", &format!("/queues/%2F/{queue}"), &body);
+    assert_eq!(reply.status, 201, "{}", reply.body);
+}
+
+fn send_to(api: SocketAddr, queue: &str, mut properties: Value) {
+    properties["delivery_mode"] = json!(2);
+    let body = json!({"properties": properties, "routing_key": queue, "payload": "x", "payload_encoding": "string"});
+    let reply = call(
+        api,
+        GUEST,
+        "POST",
+        "/exchanges/%2F/amq.default/publish",
+        &body.to_string(),
+    );
+    assert_eq!(reply.json()["routed"], true);
+}
+
+/// The arguments of a queue whose dead letters go to another one.
+fn dead_letters_to(queue: &str, ttl_ms: Option<u64>) -> Value {
+    let mut arguments = json!({"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue});
+    if let Some(ttl_ms) = ttl_ms {
+        arguments["x-message-ttl"] = json!(ttl_ms);
+    }
+    arguments
+}
+
+#[test]
+fn the_age_is_that_of_the_oldest_waiting_message() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api, metrics) = start(dir);
+    let value = |at, series: &str| Samples::get(at, "/metrics/per-object").series[series];
+    let age = |at, queue: &str| {
+        value(
+            at,
+            &format!(r#"troika_queue_oldest_age_seconds{{vhost="/",queue="{queue}"}}"#),
+        )
+    };
+    let longest = |at, kind: &str| {
+        Samples::get(at, "/metrics").series
+            [&format!(r#"troika_longest_wait_seconds{{kind="{kind}"}}"#)]
+    };
+    let row =
+        |api, queue: &str| call(api, GUEST, "GET", &format!("/queues/%2F/{queue}"), "").json();
+
+    declare(api, "work", dead_letters_to("retry", None));
+    declare(api, "retry", dead_letters_to("work", Some(3_600_000)));
+    declare(api, "events", json!({"x-queue-type": "stream"}));
+    declare(api, "ranked", json!({"x-max-priority": 9}));
+    declare(api, "held", json!({}));
+    for queue in ["events", "held", "retry"] {
+        send_to(api, queue, json!({"timestamp": 300}));
+    }
+    let holder = HoldingConsumer::hold(dir, "held", 1);
+    for words in [
+        "topic declare orders --queues 1",
+        "group declare billing",
+        "group reset billing orders --to next",
+        "send orders --body unread",
+    ] {
+        done(dir, words);
+    }
+    until("the group's message is old", || {
+        longest(metrics, "group") >= 1.0
+    });
+    assert!(json(dir, "list groups")[0]["oldest_age_seconds"].as_u64() >= Some(1));
+    assert!(age(metrics, "retry") >= 1.0);
+    assert_eq!([age(metrics, "held"), longest(metrics, "queue")], [0.0; 2]);
+    assert_eq!(row(api, "held")["head_message_timestamp"], 300);
+    assert_eq!(
+        row(api, "work").get("head_message_timestamp"),
+        Some(&Value::Null)
+    );
+
+    drop(holder);
+    until("the message has returned", || {
+        row(api, "held")["messages_ready"] == 1
+    });
+    assert!(age(metrics, "held") >= 1.0 && longest(metrics, "queue") >= 1.0);
+
+    send_to(api, "ranked", json!({"priority": 1, "timestamp": 100}));
+    until("the low priority is old", || age(metrics, "ranked") >= 1.0);
+    send_to(api, "ranked", json!({"priority": 8, "timestamp": 200}));
+    assert!(row(api, "ranked")["oldest_age_seconds"].as_u64() >= Some(1));
+    let listed = done(dir, "rabbitmqctl list_queues name head_message_timestamp");
+    assert!(
+        listed.contains("ranked\t200\n") && listed.contains("work\t\n"),
+        "{listed}"
+    );
+
+    server.process.end();
+    let (_server, _, metrics) = start(dir);
+    assert!(
+        age(metrics, "ranked") >= 1.0
+            && longest(metrics, "queue") >= 2.0
+            && longest(metrics, "group") >= 2.0
+    );
+    assert!(json(dir, "queue show held")["queue"]["oldest_age_seconds"].as_u64() >= Some(2));
+    assert_eq!(
+        value(
+            metrics,
+            r#"rabbitmq_queue_head_message_timestamp{vhost="/",queue="ranked"}"#
+        ),
+        200.0
+    );
+}
+
+#[test]
+fn retries_are_no_final_dead_letters() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api, metrics) = start(dir.path());
+    declare(api, "work", dead_letters_to("retry", None));
+    declare(api, "retry", dead_letters_to("work", Some(1)));
+    declare(api, "failing", dead_letters_to("dead", None));
+    declare(api, "expiring", dead_letters_to("dead", Some(1)));
+    declare(api, "dead", json!({"x-message-ttl": 3_600_000}));
+    let reject = r#"{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}"#;
+    send_to(api, "expiring", json!({}));
+    for queue in ["work", "failing"] {
+        send_to(api, queue, json!({}));
+        assert_eq!(
+            call(
+                api,
+                GUEST,
+                "POST",
+                &format!("/queues/%2F/{queue}/get"),
+                reject
+            )
+            .status,
+            200
+        );
+    }
+    until("all are dead-lettered", || {
+        Samples::get(metrics, "/metrics").series["troika_queue_messages_dead_lettered_total"] == 4.0
+    });
+    let series = Samples::get(metrics, "/metrics/per-object").series;
+    let count = |queue| {
+        series[&format!(r#"troika_queue_dead_letters_final_total{{vhost="/",queue="{queue}"}}"#)]
+    };
+    assert_eq!(
+        ["work", "retry", "failing", "expiring"].map(count),
+        [0.0, 0.0, 1.0, 1.0]
+    );
 }
 
 #[test]
