@@ -131,14 +131,15 @@ pub(super) fn role_line(status: &ClusterStatus) -> String {
 }
 
 /// In a cluster, says that an answer covers one node. It writes to the standard error, because scripts read the answer.
-pub(super) fn note_one_node(what: &str, server: &ServerOptions) -> Result<(), CommandFailure> {
-    if let Some(cluster) = server.ask(&api::question::status())?.result.cluster {
+pub(super) fn note_one_node(what: &str, server: &ServerOptions) {
+    // The log must be readable even if the status is not.
+    let status = server.ask(&api::question::status()).ok();
+    if let Some(cluster) = status.and_then(|it| it.result.cluster) {
         let node = shown_text(&cluster.name);
         complain(format_args!(
             "note: this shows only the {what} of node {node}; each node of the cluster has its own"
         ));
     }
-    Ok(())
 }
 
 pub fn print_cluster(status: &ClusterStatus) {

@@ -31,7 +31,7 @@ pub fn report_damage(verb: DamageVerb, server: &ServerOptions) -> Result<(), Com
         ),
     };
     let summary = server.ask_printing_result(&question)?;
-    note_one_node("damage report", server)?;
+    note_one_node("damage report", server);
     if server.is_json() {
         return Ok(());
     }

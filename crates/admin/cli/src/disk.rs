@@ -23,7 +23,7 @@ pub fn disk(options: &DiskOptions) -> Result<(), CommandFailure> {
     options.watch.run(|| {
         let report = options.server.ask_printing_result(&question::disk())?;
         // Only the leader has all messages of non-durable queues.
-        note_one_node("list of owners", &options.server)?;
+        note_one_node("list of owners", &options.server);
         if options.server.is_json() {
             return Ok(());
         }

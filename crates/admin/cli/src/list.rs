@@ -321,7 +321,7 @@ fn print_list(
             kind.objects,
             ListedObjects::Settings | ListedObjects::Certificates
         ) {
-            note_one_node(kind.name, server)?;
+            note_one_node(kind.name, server);
         }
         if options.vhost.is_none() && kind.objects.covers_one_vhost() {
             note_other_vhosts(request.vhost.as_deref().unwrap_or(DEFAULT_VHOST), server)?;

@@ -49,7 +49,7 @@ pub fn log(options: &LogOptions) -> Result<(), CommandFailure> {
     let (mut lines, mut next) = options.read(0)?;
     lines.drain(..lines.len().saturating_sub(options.limit));
     options.print(lines);
-    note_one_node("log", &options.server)?;
+    note_one_node("log", &options.server);
     if !options.follow {
         return Ok(());
     }
