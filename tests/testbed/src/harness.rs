@@ -16,7 +16,9 @@ use broker::event::{Effects, Event, QueueStatus};
 use broker::id::{AddressId, Millis, NamespaceId, SessionId, Token};
 use broker::node::{Node, NodeConfig};
 use broker::timeline::TimelineRecorder;
-use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
+use broker::topology::{
+    NamespaceSpec, PermissionSpec, RoutingRules, Topology, TopologyChange, TopologyLimits, UserSpec,
+};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::dial::{DialFailure, DialFailureKind, Endpoint};
 use gateway::event_loop::{Engine, EventLoop};
@@ -412,8 +414,26 @@ impl GatewayHarness {
 
     /// Makes a change as an operator does.
     pub fn change(&mut self, change: TopologyChange) {
-        let (token, namespace) = (Token(0), NamespaceId::DEFAULT);
-        let command = Command::change(token, namespace, change);
+        self.change_in(NamespaceId::DEFAULT, change);
+    }
+
+    /// Creates a virtual host, and a signing user of the same name who is at home there.
+    pub fn add_team(&mut self, name: &str, tags: &[&str]) {
+        self.enable_signing();
+        self.admit_user(name);
+        self.change(TopologyChange::SetNamespace(NamespaceSpec::new(name)));
+        self.change(TopologyChange::SetUser(UserSpec {
+            home: Some(name.into()),
+            tags: tags.iter().map(|tag| (*tag).into()).collect(),
+            ..UserSpec::created(name)
+        }));
+        let id = self.topology().namespace(name).expect("it was created").id;
+        let permission = PermissionSpec::everything(name, id);
+        self.change_in(id, TopologyChange::SetPermission(permission));
+    }
+
+    fn change_in(&mut self, namespace: NamespaceId, change: TopologyChange) {
+        let command = Command::change(Token(0), namespace, change);
         self.event_loop.commands.push(SessionId(1), command);
         self.run();
         let answers = self.event_loop.internal_events.drain(..);

@@ -226,6 +226,7 @@ impl Conversation {
                     }
                 }
             }
+            "team" => world.add_team(words.word(), &words.rest()),
             "policy" => world.change(policy_change(words)),
             "permission" => {
                 world.change(TopologyChange::SetUser(UserSpec::created(USER)));

@@ -2,12 +2,13 @@
 //!
 //! Common requests have short forms: `SendMessageV2 topic queue property=value: body`,
 //! `PullMessage topic offset tags` and `HeartBeat client group topics`. `a: answer Success: body`
-//! answers the last request of the broker.
+//! answers the last request of the broker. After `a: sign red`, the requests are those of the user `red`.
 
 use broker::id::SessionId;
 use remoting::{RequestCode, ResponseCode};
 
 use crate::harness::GatewayHarness;
+use crate::harness_access::SIGNING_SECRET;
 use crate::rocketmq_client::{
     ReceivedCommand, RocketmqTestClient, heartbeat_body, pull_fields, send_fields,
 };
@@ -38,6 +39,10 @@ impl TranscriptClient for RocketmqTranscriptClient {
         let mut words = line.words();
         let name = words.word();
         let mut body = line.body.to_owned();
+        if name == "sign" {
+            let (user, secret) = (words.word(), words.next_if_any());
+            return (self.client.client).sign_with(user, secret.unwrap_or(SIGNING_SECRET));
+        }
         if name == "answer" {
             let code = named(ResponseCode::ALL, words.word());
             words.finish();

@@ -22,6 +22,33 @@ password = "sesame"
 secret_key = "signing secret"
 "#;
 
+/// Each team has an administrator, who creates its other users.
+const TWO_TEAMS: &str = r#"
+[access]
+anonymous_networks = []
+
+[rocketmq]
+transaction_timeout_ms = 1000
+transaction_check_interval_ms = 1000
+transaction_check_max = 100
+
+[[users]]
+name = "red"
+password = "sesame"
+secret_key = "secret of red"
+tags = ["administrator"]
+home = "red"
+permissions = [{ vhost = "red", configure = ".*", write = ".*", read = ".*" }]
+
+[[users]]
+name = "blue"
+password = "sesame"
+secret_key = "secret of blue"
+tags = ["administrator"]
+home = "blue"
+permissions = [{ vhost = "blue", configure = ".*", write = ".*", read = ".*" }]
+"#;
+
 /// For clients on another machine, with quick checks.
 const OPEN_NETWORK: &str = r#"
 [access]
@@ -77,7 +104,7 @@ fn priorities_and_lite_topics() -> [Case; 2] {
     ]
 }
 
-fn grpc() -> [Case; 4] {
+fn grpc() -> [Case; 5] {
     [
         plain(ProgramLanguage::Python, "rocketmq_leases"),
         Case {
@@ -87,6 +114,11 @@ fn grpc() -> [Case; 4] {
         Case {
             client_location: ClientLocation::Remote(KEYS_NEEDED),
             ..java("rocketmq5.GrpcAccess", "rocketmq-grpc")
+        },
+        Case {
+            client_location: ClientLocation::Remote(TWO_TEAMS),
+            tier: Tier::All,
+            ..java("rocketmq5.Teams", "rocketmq-grpc")
         },
         // In a network of its own: the client connects a UDP socket to a public address to find its own.
         Case {

@@ -51,7 +51,7 @@ macro_rules! listeners {
                 tls_required: Vec<ListenerName>, kind(Kind::LISTENERS);
                 /// OpenWire and STOMP clients use this virtual host, which is created if it is missing.
                 openwire_vhost: String = "/".into(), shared;
-                /// RocketMQ clients use this virtual host, which is created if it is missing.
+                /// RocketMQ clients use this virtual host unless their user has a home. It is created if it is missing.
                 remoting_vhost: String = "/".into(), shared;
                 /// Connections to these listeners must begin with a PROXY header of version 1 or 2. Listeners for HTTP
                 /// cannot be among them.

@@ -140,8 +140,9 @@ impl Exemptions {
     }
 }
 
+/// Whether the request names a user with a home.
 #[inline]
-fn has_home(requester: Requester<'_>, topology: &Topology) -> bool {
+pub fn has_home(requester: Requester<'_>, topology: &Topology) -> bool {
     let user = requester.access_key.and_then(|name| topology.user(name));
     user.is_some_and(|user| user.home.is_some())
 }

@@ -11,7 +11,7 @@ use remoting::{CommandRef, RequestCode};
 use settings::RocketmqConfig;
 
 use super::proxied::ProxiedLogin;
-use crate::acl::exemption::{ClientRoute, Exemptions, RequestCheck, Requester};
+use crate::acl::exemption::{ClientRoute, Exemptions, RequestCheck, Requester, has_home};
 use crate::settings::RocketmqSettings;
 
 /// Users that may sign requests on one connection.
@@ -257,7 +257,15 @@ impl ClientIdentity {
                     name,
                     is_signed_with: &is_signed_with,
                 };
-                self.signer(credentials, check, access)?
+                let signer = self.signer(credentials, check, access)?;
+                // A trusted network admits wrong keys, but a team's client would then work in another virtual host.
+                let user = self.signers.get(usize::from(signer) - 1);
+                if user.is_some_and(|it| it.kind == UserKind::Anonymous)
+                    && has_home(requester, cx.topology)
+                {
+                    return Err(Denied::default());
+                }
+                signer
             }
         };
         // No request that needs a right has a larger code.
