@@ -16,9 +16,10 @@ use terminal::table::{row, table_below};
 
 use super::output::{OutputFormat, count, print_json, shown};
 use super::{ServerOptions, list};
+use crate::definitions_plan::{self, ApplyArguments};
 use crate::failure::CommandFailure;
 
-/// Export or import definitions, in RabbitMQ's JSON format
+/// Export, import or apply definitions, in RabbitMQ's JSON format
 #[derive(Subcommand)]
 pub enum DefinitionsVerb {
     /// Print users, virtual hosts, policies, queues, exchanges, bindings, topics and groups
@@ -48,12 +49,17 @@ pub enum DefinitionsVerb {
         #[arg(long)]
         partial: bool,
     },
+    /// Make the server match a file: print the plan with old and new values, and apply it
+    ///
+    /// Arguments change in place where a policy could change them. If any object is refused, nothing is changed.
+    Apply(ApplyArguments),
 }
 
 const NOTE_COLUMNS: [&str; 5] = fields!(DefinitionNote: outcome, category, vhost, name, reason);
 
 pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), CommandFailure> {
     match verb {
+        DefinitionsVerb::Apply(arguments) => definitions_plan::apply(arguments, server)?,
         DefinitionsVerb::Export { vhost, partial } => {
             config::private_file::restrict_output();
             let (rows, document) = server.call(&ControlRequest::ExportDefinitions { vhost })?;
@@ -75,8 +81,8 @@ pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), 
             }
             let remarks = api::older_rabbitmq::remarks(&definitions);
             let question = match dry_run {
-                true => definitions::preview(vhost, definitions),
-                false => definitions::import(vhost, definitions),
+                true => definitions::preview(vhost.clone(), definitions.clone()),
+                false => definitions::import(vhost.clone(), definitions.clone()),
             };
             let answer = server.ask(&question)?;
             let (kept, mut notes) = (answer.result.kept, answer.rows);
@@ -89,6 +95,10 @@ pub fn definitions(verb: DefinitionsVerb, server: &ServerOptions) -> Result<(), 
                 print_import(&kept, &notes);
                 remarks.iter().for_each(|it| say!("{it}"));
             }
+            if notes.iter().any(|note| note.differs) {
+                complain(format_args!("note: {}", definitions::APPLY_HINT));
+            }
+            definitions_plan::name_surplus(vhost, definitions, server);
             check_refused(&notes)?;
             if !partial {
                 let checked = check_none(&notes, DefinitionOutcome::Approximated);
@@ -144,7 +154,7 @@ pub fn line_of(note: &DefinitionNote) -> String {
 }
 
 /// The document, and a note if it repeats a key.
-fn read(file: &Path) -> Result<(Value, Option<DefinitionNote>), String> {
+pub(crate) fn read(file: &Path) -> Result<(Value, Option<DefinitionNote>), String> {
     let text = match file == Path::new("-") {
         false => fs::read(file),
         true => {

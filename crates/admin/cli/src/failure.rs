@@ -8,6 +8,8 @@ pub struct CommandFailure {
 impl CommandFailure {
     /// The exit code if no server answers.
     pub const UNREACHABLE: u8 = 3;
+    /// The exit code of a check that has found differences.
+    pub const DIFFERS: u8 = 4;
 }
 
 impl From<String> for CommandFailure {

@@ -15,6 +15,7 @@ pub mod consent;
 mod damage;
 pub mod dead_letters;
 pub mod definitions;
+mod definitions_plan;
 mod diagnosis;
 mod disk;
 pub mod explain;

@@ -313,6 +313,26 @@ impl RemoteServer {
         Ok(Some((answer, texts.map(str::to_owned).collect())))
     }
 
+    /// Posts to such a route. With 409 Conflict, the answer says what was not done.
+    pub(crate) fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &Value,
+    ) -> Result<T, CommandFailure> {
+        let sent = self.agent.post(format!("{}/api{path}", self.url));
+        let sent = sent.header("authorization", &self.authorization);
+        let sent = sent
+            .content_type("application/json")
+            .send(body.to_string().as_bytes());
+        let (head, body) = sent.map_err(|error| self.silence(&error))?.into_parts();
+        let body = BufReader::new(body.into_reader());
+        let answer = match head.status.as_u16() {
+            200 | 409 => serde_json::from_reader(body),
+            status => return Err(self.refusal(status, body)),
+        };
+        Ok(answer.map_err(|error| format!("{}: unreadable answer: {error}", self.url))?)
+    }
+
     fn silence(&self, error: &ureq::Error) -> CommandFailure {
         CommandFailure {
             text: format!("{} does not answer: {error}", self.url),

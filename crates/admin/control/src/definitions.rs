@@ -1,6 +1,9 @@
 //! Exports and imports definitions for an operator.
 
+use api::definitions::AUTHORIZATION_FIELD;
+use api::definitions_plan::ApplyOptions;
 use api::json::to_json;
+use api::mqtt_definitions::merge_sessions;
 use gateway::frontend::Protocol;
 use serde_json::{Map, Value};
 use server::mailbox::ControlHandle;
@@ -12,6 +15,7 @@ use super::lists::scope;
 use super::page::EmitRow;
 use crate::error::ControlError;
 use crate::queries;
+use crate::rabbitmq::definitions::apply;
 use crate::rabbitmq::definitions::authorization;
 use crate::rabbitmq::definitions::export::Export;
 use crate::rabbitmq::definitions::import::Definitions;
@@ -88,6 +92,33 @@ pub(super) fn import(
     Ok(to_json(&report.totals()))
 }
 
+/// Emits the steps of the plan, and returns it without them.
+pub(super) fn apply(
+    handle: &ControlHandle,
+    vhost: Option<&str>,
+    document: &Value,
+    options: ApplyOptions,
+    emit: EmitRow<'_>,
+) -> Result<Value, ControlError> {
+    let mut document = document.clone();
+    merge_sessions(&mut document);
+    if let Some(fields) = document.as_object_mut().filter(|_| options.partial) {
+        fields.remove(AUTHORIZATION_FIELD);
+    }
+    // Unlike an import, it takes the users of a single virtual host.
+    if vhost.is_some() {
+        check_authorization(handle, &document)?;
+    }
+    let mut plan = apply::run(handle, &read(handle, &document, vhost)?, options)?;
+    plan.steps.drain(..).for_each(|step| emit(to_json(&step)));
+    Ok(to_json(&plan))
+}
+
+fn check_authorization(handle: &ControlHandle, document: &Value) -> Result<(), ControlError> {
+    let own = authorization::in_effect(handle)?;
+    authorization::check(document, &own).map_err(ControlError::Refused)
+}
+
 /// Reads a document by the settings of this server.
 fn read<'d>(
     handle: &ControlHandle,
@@ -96,8 +127,7 @@ fn read<'d>(
 ) -> Result<Definitions<'d>, ControlError> {
     let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
     if vhost.is_none() {
-        let own = authorization::in_effect(handle)?;
-        authorization::check(document, &own).map_err(ControlError::Refused)?;
+        check_authorization(handle, document)?;
     }
     let namespace = queries::namespace_of(handle, Protocol::Rocketmq)?;
     let topology = handle.topology()?;

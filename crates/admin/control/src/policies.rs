@@ -8,6 +8,7 @@ use broker::limits_met::Limit;
 use broker::topology::{
     PolicyLayer, PolicySpec, Queue, TopologyAnswer, TopologyChange, TopologyScope,
 };
+use gateway::guard::StoredRights;
 use server::mailbox::ControlHandle;
 use server::setup::stored_policy::StoredPolicy;
 
@@ -38,15 +39,7 @@ pub(super) fn set(
     let scope = scope(&topology, vhost)?;
     let mut spec = to_spec(handle, scope, layer, policy)?;
     if let Some(rights) = AuthorRights::of(handle, scope).restricted() {
-        let user = &*rights.user().id_for_later();
-        crate::policy_rights::check(&spec, rights)?;
-        bridge::federation::check_policy_rights(&spec, user, scope)
-            .map_err(ControlError::Forbidden)?;
-        let stored = StoredPolicy {
-            creator: Some(user.to_owned()),
-            ..StoredPolicy::of(&spec)
-        };
-        spec.arguments = stored.to_bytes().into();
+        permit(&mut spec, scope, rights)?;
     }
     let has_history = spec
         .options
@@ -70,6 +63,23 @@ pub(super) fn set(
         tracing::warn!(vhost, name = policy.name, "policy: {warning}");
     }
     Ok(warnings)
+}
+
+/// Checks the policy of a user who is no administrator, and names that user as its creator.
+pub(crate) fn permit(
+    spec: &mut PolicySpec,
+    scope: TopologyScope<'_>,
+    rights: &StoredRights<'_>,
+) -> Result<(), ControlError> {
+    let user = &*rights.user().id_for_later();
+    crate::policy_rights::check(spec, rights)?;
+    bridge::federation::check_policy_rights(spec, user, scope).map_err(ControlError::Forbidden)?;
+    let stored = StoredPolicy {
+        creator: Some(user.to_owned()),
+        ..StoredPolicy::of(spec)
+    };
+    spec.arguments = stored.to_bytes().into();
+    Ok(())
 }
 
 fn has_policy(queue: &Queue, layer: PolicyLayer, name: &str) -> bool {

@@ -84,6 +84,23 @@ pub(super) fn preview_change(
     })
 }
 
+/// The messages that a queue would lose by these options. `topology` is as it would be then.
+pub(crate) fn count_lost(
+    handle: &ControlHandle,
+    topology: &Topology,
+    queue: &Queue,
+    options: &QueueOptions,
+) -> Result<u64, ControlError> {
+    let changed = [(queue, options.clone())];
+    let excess = count_excess(handle, &changed, &mut DeadEnds::new(topology))?;
+    if excess.shortened_streams > 0 {
+        let report = queries::queue_report(handle, queue.id)?;
+        return Ok(report.map_or(0, |it| it.status.lost_with_queue()));
+    }
+    let dropped = excess.messages - excess.dead_lettered + excess.waiting_dead_letters;
+    Ok(dropped.max(find_expiring(handle, &changed)?.messages))
+}
+
 /// Names the queues that cannot keep the history that they get, and those that lose theirs. Each queue has its new
 /// options.
 pub(super) fn history_warnings<'q>(

@@ -517,6 +517,11 @@ impl ControlState {
             ControlRequest::ImportDefinitions { vhost, definitions } => {
                 definitions::import(&self.handle, vhost.as_deref(), definitions, emit)
             }
+            ControlRequest::ApplyDefinitions {
+                vhost,
+                definitions,
+                options,
+            } => definitions::apply(&self.handle, vhost.as_deref(), definitions, *options, emit),
             ControlRequest::Stream(query) => crate::streams::answer(&self.handle, query, emit),
             ControlRequest::History(query) => history::answer(&self.handle, query, emit),
             ControlRequest::Restore(part)

@@ -93,7 +93,7 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
 }
 
 /// Keeps those of these users that have lost the tag `administrator` out of later virtual hosts.
-fn confine<'n>(
+pub(crate) fn confine<'n>(
     mut handle: &ControlHandle,
     names: impl Iterator<Item = &'n str>,
 ) -> Result<(), ControlError> {

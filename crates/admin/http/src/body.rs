@@ -12,7 +12,7 @@ use super::request::ApiRequest;
 
 /// Of most requests. They have few values, of which one can be long.
 pub(super) const VALUES_MAX: usize = 100_000;
-/// Of definitions, which only administrators import. 100,000 queues with their bindings have 1.5
+/// Of an administrator's definitions. 100,000 queues with their bindings have 1.5
 /// million.
 pub(super) const DEFINITION_VALUES_MAX: usize = 2_000_000;
 

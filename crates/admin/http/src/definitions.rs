@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use api::definitions::{
     self, ApproximatedImport, DefinitionNote, DefinitionOutcome, ImportPreview, lines_of,
 };
+use api::definitions_plan::{self, ApplyOptions, ApplyOutcome, DefinitionsPlan};
 use api::question::TypedAnswer;
 use api::rabbitmq::RabbitDefinitions;
+use axum::http::StatusCode;
 use control::rabbitmq::definitions::authorization;
 use control::rabbitmq::definitions::export::Export;
 use serde_json::Value;
@@ -98,6 +100,38 @@ pub(super) fn preview(request: &ApiRequest) -> ApiResult<ImportPreview> {
     }))
 }
 
+pub(super) fn plan(request: &ApiRequest) -> ApiResult<DefinitionsPlan> {
+    Ok(ApiReply::json(&converge(request, true)?))
+}
+
+/// The answer has the plan also if it was not carried out.
+pub(super) fn apply(request: &ApiRequest) -> ApiResult<DefinitionsPlan> {
+    let plan = converge(request, false)?;
+    let status = match plan.outcome {
+        ApplyOutcome::Unchanged | ApplyOutcome::Applied => StatusCode::OK,
+        ApplyOutcome::Drift | ApplyOutcome::Refused | ApplyOutcome::Incomplete => {
+            StatusCode::CONFLICT
+        }
+    };
+    Ok(ApiReply::json(&plan).with_status(status))
+}
+
+fn converge(request: &ApiRequest, check: bool) -> Result<DefinitionsPlan, ApiError> {
+    let options = ApplyOptions {
+        check,
+        prune: request.has_condition("prune")?,
+        discard_messages: request.has_condition("discard_messages")?,
+        partial: request.has_condition("partial")?,
+    };
+    let vhost = request.head.path("vhost").map(str::to_owned);
+    let (document, repeated) = document(request)?;
+    if let Some(note) = repeated.filter(|_| !options.partial) {
+        return Err(ApiError::bad_request(note.reason));
+    }
+    let answer = request.ask(&definitions_plan::apply(vhost, document, options))?;
+    Ok(DefinitionsPlan::of(answer))
+}
+
 /// The definitions in the body, or in the file of a form, and a note if they repeat a key.
 fn document(request: &ApiRequest) -> Result<(Value, Option<DefinitionNote>), ApiError> {
     if request.head.path("vhost").is_some() && request.scope().is_none() {
@@ -108,8 +142,12 @@ fn document(request: &ApiRequest) -> Result<(Value, Option<DefinitionNote>), Api
         Some(boundary) => uploaded_file(&request.body, boundary),
         None => Some(&request.body[..]),
     };
+    let values_max = match request.user.is_administrator() {
+        true => body::DEFINITION_VALUES_MAX,
+        false => body::VALUES_MAX,
+    };
     let document = match text {
-        Some(text) => body::parse(text, body::DEFINITION_VALUES_MAX)?,
+        Some(text) => body::parse(text, values_max)?,
         None => None,
     };
     let document = document.ok_or_else(|| ApiError::bad_request("failed_to_parse_json"))?;

@@ -145,6 +145,11 @@ impl<T> ApiReply<T> {
         ApiReply(reply, PhantomData)
     }
 
+    pub fn with_status(mut self, status: StatusCode) -> ApiReply<T> {
+        self.0.status = status;
+        self
+    }
+
     /// 503 instead of the answer.
     pub fn failed(check: &HealthCheck) -> ApiReply<T> {
         ApiReply::of(EncodedReply::json(

@@ -454,6 +454,14 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         ask(Administrator, definitions::preview, "What the import of definitions would do");
     "/troika/definitions/{vhost}/preview":
         ask(Administrator, definitions::preview, "The same for a virtual host");
+    "/troika/definitions/plan":
+        ask(Management, definitions::plan, "What differs from definitions, with old and new values");
+    "/troika/definitions/{vhost}/plan":
+        ask(Vhost, definitions::plan, "The same for the definitions of one virtual host");
+    "/troika/definitions/apply":
+        post(Management, definitions::apply, "Makes the server match definitions, as far as the user may");
+    "/troika/definitions/{vhost}/apply":
+        post(Vhost, definitions::apply, "The same for the definitions of one virtual host");
     "/troika/settings":
         get(Administrator, administration::settings, "The settings in use, and where each is set")
             by NodeForAdministrator;

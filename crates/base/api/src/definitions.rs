@@ -14,6 +14,9 @@ use crate::request::ControlRequest;
 
 /// The field of an export that names the entries of `activemq.authorization`.
 pub const AUTHORIZATION_FIELD: &str = field!(RabbitDefinitions, activemq_authorization);
+/// Follows the notes about objects that [differ](DefinitionNote::differs).
+pub const APPLY_HINT: &str =
+    "an import changes no queue, exchange or topic that exists; `troika definitions apply` does";
 /// A message names this many of those entries.
 const NAMED_ENTRIES_MAX: usize = 10;
 
@@ -33,7 +36,7 @@ pub struct DefinitionNote {
     /// RabbitMQ's import would use what is left out, and an application could tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_noticed: bool,
-    /// A queue or an exchange of this name exists with other values, and stays as it is.
+    /// A queue, exchange or topic of this name exists with other values, and stays as it is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub differs: bool,
 }
@@ -161,6 +164,10 @@ pub fn lacking_authorization(document: &Value, own: &Value) -> Option<String> {
 /// A line for each object with this outcome. For RabbitMQ's tools.
 pub fn lines_of(notes: &[DefinitionNote], outcome: DefinitionOutcome) -> Vec<String> {
     let notes = notes.iter().filter(|note| note.outcome == outcome);
-    let lines = notes.map(|note| format!("{} {}: {}", note.category, note.name, note.reason));
-    lines.collect()
+    let line = |note: &DefinitionNote| {
+        let hint = note.differs.then(|| format!("; {APPLY_HINT}"));
+        let hint = hint.unwrap_or_default();
+        format!("{} {}: {}{hint}", note.category, note.name, note.reason)
+    };
+    notes.map(line).collect()
 }

@@ -28,6 +28,7 @@ pub mod bridge;
 pub mod client;
 pub mod cluster;
 pub mod definitions;
+pub mod definitions_plan;
 pub mod delayed_copy;
 pub mod drain;
 pub mod features;

@@ -161,6 +161,15 @@ pub enum ControlRequest {
         vhost: Option<String>,
         definitions: Value,
     },
+    /// Makes the server match the definitions. Returns a row for each step of the plan.
+    ApplyDefinitions {
+        /// The only virtual host of the definitions.
+        #[serde(default)]
+        vhost: Option<String>,
+        definitions: Value,
+        #[serde(default)]
+        options: crate::definitions_plan::ApplyOptions,
+    },
     Mqtt(MqttQuery),
     Stream(StreamQuery),
     /// About the settled messages of a queue.

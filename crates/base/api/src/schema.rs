@@ -119,6 +119,9 @@ named! {
     definitions::{
         ApproximatedImport, ImportPreview,
     }
+    definitions_plan::{
+        DefinitionsPlan,
+    }
     live::{
         TailedMessages,
     }

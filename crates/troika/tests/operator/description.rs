@@ -20,6 +20,8 @@ const CHANGES: &str = r#"
 PUT /queues/{vhost}/{queue} {"durable":true,"arguments":{"x-queue-type":"quorum","x-dead-letter-exchange":"","x-dead-letter-routing-key":"n"}}
 POST /definitions/{vhost} {"queues":[{"name":"n","durable":true},{"name":"s","durable":true,"arguments":{"x-queue-type":"stream"}}],"exchanges":[{"name":"amq.x","type":"direct"}]}
 POST /troika/definitions/{vhost}/preview {"queues":[{"name":"new"}],"exchanges":[{"name":"amq.x","type":"direct"}]}
+POST /troika/definitions/{vhost}/plan {"queues":[{"name":"new"}]}
+POST /troika/definitions/{vhost}/apply {"queues":[{"name":"n","arguments":{"x-max-length":999}}]}
 PUT /exchanges/{vhost}/{exchange} {"type":"topic"}
 POST /bindings/{vhost}/e/{source}/{kind}/{destination} {"routing_key":"k"}
 PUT /policies/{vhost}/{name} {"pattern":"^s","definition":{"max-age":"1D"}}
@@ -301,6 +303,8 @@ fn answers_are_as_described() {
         "/all-configuration",
         "/definitions",
         "/troika/definitions/preview",
+        "/troika/definitions/plan",
+        "/troika/definitions/apply",
         // A single node answers 204.
         "/troika/cluster",
         // No JSON.

@@ -26,6 +26,7 @@ mod dead_letters;
 mod default_logins;
 mod default_passwords;
 mod default_ports;
+mod definitions_apply;
 mod deploy;
 mod description;
 mod disk;

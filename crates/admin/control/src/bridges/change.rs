@@ -104,7 +104,7 @@ pub(crate) fn change(
 }
 
 /// Makes all checks of setting a definition, and sets nothing. Also returns its user, unless that is an administrator.
-pub(super) fn permitted_definition(
+pub(crate) fn permitted_definition(
     handle: &ControlHandle,
     (vhost, kind, name): (&str, BridgeKind, &str),
     value: Value,

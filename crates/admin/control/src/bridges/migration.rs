@@ -28,7 +28,7 @@ pub(super) fn check_version(definition: &Value, topology: &Topology) -> Result<(
 }
 
 /// The shovel that moves messages back has only its intake.
-pub(super) fn is_part(shovel: &ComponentParameter) -> bool {
+pub(crate) fn is_part(shovel: &ComponentParameter) -> bool {
     shovel.intake.is_some() || has_record(&secrets::masked(shovel))
 }
 

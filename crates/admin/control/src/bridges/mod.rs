@@ -18,8 +18,8 @@ mod secrets;
 pub mod status;
 pub mod watch;
 
-pub(crate) use change::{change, planned_definition};
-pub(crate) use migration::check_vhost_deletion;
+pub(crate) use change::{change, permitted_definition, planned_definition};
+pub(crate) use migration::{check_vhost_deletion, is_part as is_part_of_migration};
 pub use peer_tests::test_peers;
 pub use secrets::shown_uris;
-pub(crate) use secrets::{lacking_password, masked};
+pub(crate) use secrets::{lacking_password, masked, passwords};

@@ -49,6 +49,13 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
     value
 }
 
+/// Only for a comparison. `None` if it has none.
+pub(crate) fn passwords(parameter: &ComponentParameter) -> Option<String> {
+    let uris = parsed_uris(stored(parameter));
+    let passwords = Vec::from_iter(uris.iter().filter_map(|it| Some(it.password()?.expose())));
+    (!passwords.is_empty()).then(|| Value::from(passwords).to_string())
+}
+
 /// The URIs of a definition, with masked passwords.
 pub fn shown_uris(parameter: &ComponentParameter) -> Vec<String> {
     let uris = parsed_uris(stored(parameter));

@@ -280,6 +280,12 @@ pub(super) static KEYS: &[Key] = &[
     .not_for(&[STREAM]),
 ];
 
+/// Whether a policy can set what this argument of a queue or an exchange sets.
+pub(crate) fn has_key_for(argument: &str) -> bool {
+    let names = [argument, argument.strip_prefix("x-").unwrap_or(argument)];
+    KEYS.iter().any(|key| names.contains(&key.name))
+}
+
 fn is_text(value: &Value) -> bool {
     value.is_string()
 }

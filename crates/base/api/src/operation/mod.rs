@@ -95,6 +95,7 @@ impl ControlRequest {
             | Self::DeadLetters { .. }
             | Self::ExportDefinitions { .. }
             | Self::ImportDefinitions { .. }
+            | Self::ApplyDefinitions { .. }
             | Self::PreviewDefinitions { .. } => RequestPlace::Leader,
         }
     }

@@ -24,8 +24,11 @@ pub(super) fn is_temporary(names: TopologyScope<'_>, change: &TopologyChange) ->
         TopologyChange::DeclareQueue(spec) => spec.is_temporary(),
         TopologyChange::DeclareAddress(spec) => spec.is_temporary(),
         TopologyChange::ConfigureQueue(spec) => queue(&spec.name),
-        TopologyChange::DeleteQueue { name } => queue(name),
-        TopologyChange::DeleteAddress { name, .. } => address(name),
+        TopologyChange::ConfigureAddress(spec) => address(&spec.name),
+        TopologyChange::DeleteQueue { name }
+        | TopologyChange::DeleteIfEmpty(BindingTargetName::Queue(name)) => queue(name),
+        TopologyChange::DeleteAddress { name, .. }
+        | TopologyChange::DeleteIfEmpty(BindingTargetName::Address(name)) => address(name),
         TopologyChange::Bind { source, target, .. }
         | TopologyChange::Unbind { source, target, .. } => {
             address(source)

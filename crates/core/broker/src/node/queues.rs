@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Node;
 use super::batch_context::BatchContext;
 use super::memory::ChangeAuthor;
-use crate::command_batch::{ConsumerOptions, DeleteCondition};
+use crate::command_batch::{ConsumerOptions, DeleteCondition, Destination};
 use crate::event::{CommandAnswer, Effects, OrphanedMessages, QueueStatus, ReportedAction};
 use crate::id::{
     AddressId, BrokerGroup, ConsumerGroupId, ConsumerId, Durability, Millis, NamespaceId,
@@ -14,7 +14,9 @@ use crate::id::{
 use crate::refusal::{Refusal, ResourceKind};
 use crate::retained::RetainedSet;
 use crate::shard_state::Fact;
-use crate::topology::{QueueType, TopologyAnswer, TopologyChange, TopologyFact};
+use crate::topology::{
+    Address, BindingTargetName, QueueType, TopologyAnswer, TopologyChange, TopologyFact,
+};
 
 /// An idle queue that still has dead letters to send is checked again after this time.
 const IDLE_RETRY_MS: u64 = 100;
@@ -41,6 +43,9 @@ impl Node {
         context: &mut BatchContext<'_>,
     ) -> Result<TopologyAnswer, Refusal> {
         let mut plan = self.planned.scope(namespace).plan(change)?;
+        if let TopologyChange::DeleteIfEmpty(target) = change {
+            self.check_empty(namespace, target, context)?;
+        }
         if let Some(author) = author {
             self.admit_facts(author, &plan.facts)?;
         }
@@ -123,13 +128,59 @@ impl Node {
 
     /// Whether a queue has neither consumers nor messages, and none is on its way.
     fn is_vacant(&mut self, id: QueueId, context: &mut BatchContext<'_>) -> bool {
-        let status = self.status_for_deletion(id);
-        status.consumers == 0
-            && status.lost_with_queue() == 0
+        self.status_for_deletion(id).consumers == 0 && self.is_empty(id, context)
+    }
+
+    fn is_empty(&mut self, id: QueueId, context: &mut BatchContext<'_>) -> bool {
+        self.status_for_deletion(id).lost_with_queue() == 0
             && !self.has_incoming(id, context)
             && !self.has_prepared(id)
             && !self.is_removing_from(id)
             && !self.republisher.has_message_for(id)
+    }
+
+    fn check_empty(
+        &mut self,
+        namespace: NamespaceId,
+        target: &BindingTargetName,
+        context: &mut BatchContext<'_>,
+    ) -> Result<(), Refusal> {
+        let names = self.planned.scope(namespace);
+        let (name, is_empty) = match target {
+            BindingTargetName::Queue(name) => {
+                let id = names.queue(name).map(|it| it.id);
+                (name, id.is_none_or(|id| self.is_empty(id, context)))
+            }
+            BindingTargetName::Address(name) => {
+                let address = names.address(name);
+                (
+                    name,
+                    address.is_none_or(|it| !self.has_messages(it, context)),
+                )
+            }
+        };
+        let name = (**name).into();
+        is_empty.then_some(()).ok_or(Refusal::NotEmpty { name })
+    }
+
+    /// Whether an address holds or stores a message, or may be about to. The head of a delayed message does not name
+    /// its address.
+    fn has_messages(&self, address: &Address, context: &BatchContext<'_>) -> bool {
+        let decided = self.shards[ShardId::LOG].pending.iter();
+        let heads = (decided.flat_map(|pending| pending.heads.iter()))
+            .chain(&context.writes[ShardId::LOG].draft.batch.heads)
+            .chain(&self.republisher.batch(ShardId::LOG).heads);
+        let mut destinations = heads.flat_map(|head| head.destinations.as_slice());
+        let mut partitions = address.spec.partition_groups().flat_map(|(group, spec)| {
+            (0..spec.count()).map(move |number| PartitionId::new(address.id, group, number))
+        });
+        self.held_by(address.id) > 0
+            || partitions.any(|it| self.partition_report(it).messages > 0)
+            || destinations.any(|destination| match destination {
+                Destination::Partition(partition) => partition.address == address.id,
+                Destination::Timer(_) => address.spec.delay_property.is_some(),
+                Destination::Queue(_) => false,
+            })
     }
 
     pub(super) fn log_facts(

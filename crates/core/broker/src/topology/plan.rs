@@ -121,6 +121,13 @@ impl TopologyScope<'_> {
             TopologyChange::DeleteAddress { name, condition } => {
                 self.plan_delete_address(name, *condition)
             }
+            TopologyChange::ConfigureAddress(spec) => self.plan_configure_address(spec),
+            TopologyChange::DeleteIfEmpty(BindingTargetName::Address(name)) => {
+                self.plan_delete_address(name, UnusedCondition::NotRequired)
+            }
+            TopologyChange::DeleteIfEmpty(BindingTargetName::Queue(name)) => {
+                Ok(self.plan_delete_queue(name))
+            }
             TopologyChange::DeclareQueue(spec) => self.plan_declare_queue(spec),
             TopologyChange::ConfigureQueue(spec) => self.plan_configure_queue(spec),
             TopologyChange::DeleteQueue { name } => Ok(self.plan_delete_queue(name)),

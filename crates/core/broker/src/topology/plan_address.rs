@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::TopologyScope;
 use super::draft::TopologyDraft;
 use super::equivalence::compare_addresses;
-use super::plan::{TopologyAnswer, TopologyPlan, check_room, refuse_default};
+use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing, refuse_default};
 use super::queue_options::QueueOptions;
 use super::removal_plan::{RemovalPlan, removal_of};
 use super::spec::*;
@@ -84,6 +84,27 @@ impl TopologyScope<'_> {
         }
         Ok(TopologyPlan::one(
             TopologyFact::AddressSet { id: known.id, spec },
+            answer,
+        ))
+    }
+
+    pub(super) fn plan_configure_address(
+        &self,
+        wanted: &AddressSpec,
+    ) -> Result<TopologyPlan, Refusal> {
+        refuse_default(&wanted.name)?;
+        let known = self.address(&wanted.name);
+        let known = known.ok_or_else(|| missing(ResourceKind::Address, &wanted.name))?;
+        let spec = AddressSpec {
+            alternate: wanted.alternate.clone(),
+            arguments: Arc::clone(&wanted.arguments),
+            ..AddressSpec::clone(&known.spec)
+        };
+        self.topology.check_address_texts(&spec)?;
+        let (id, created) = (known.id, false);
+        let answer = TopologyAnswer::AddressDeclared { id, created };
+        Ok(TopologyPlan::one(
+            TopologyFact::AddressSet { id, spec },
             answer,
         ))
     }

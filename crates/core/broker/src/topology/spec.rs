@@ -396,6 +396,11 @@ pub enum TopologyChange {
         name: Arc<str>,
         condition: UnusedCondition,
     },
+    /// Gives the address of this name this alternate address and these arguments.
+    ConfigureAddress(AddressSpec),
+    /// Deletes a queue or an address, unless it has a message or one is on its way. Only as a change of its own,
+    /// because the node checks that.
+    DeleteIfEmpty(BindingTargetName),
     DeclareQueue(QueueSpec),
     /// Gives the queue of this name these options and arguments. Does nothing if it is absent, or differs in
     /// `implicit`: a client may have declared it since the requester looked.

@@ -171,6 +171,13 @@ impl ScriptWorld {
                 let change = TopologyChange::DeleteAddress { name, condition };
                 self.change(session, line, change);
             }
+            "delete-if-empty" => {
+                let target = match plain[1] {
+                    "queue" => BindingTargetName::Queue(plain[2].into()),
+                    _ => BindingTargetName::Address(plain[2].into()),
+                };
+                self.change(session, line, TopologyChange::DeleteIfEmpty(target));
+            }
             "delete-queue" => {
                 let (if_unused, if_empty) = (words.has("if-unused"), words.has("if-empty"));
                 let condition = DeleteCondition {

@@ -12,7 +12,7 @@ use super::{arguments, equivalence, queue_history, queue_type, stream};
 
 /// Marks an implicitly created durable queue that was later declared with durable=false. The same
 /// declaration then matches again at every start of the application, and so does a durable one.
-const GRANTED_DURABLE: &str = "x-granted-durable";
+pub const GRANTED_DURABLE: &str = "x-granted-durable";
 
 /// The fields of a queue.declare.
 pub struct QueueDeclaration {

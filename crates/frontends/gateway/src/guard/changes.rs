@@ -191,6 +191,8 @@ impl Rights {
             }
             // They are for operators, or need a `ChangePermit`.
             Change::Reserve(_)
+            | Change::ConfigureAddress(_)
+            | Change::DeleteIfEmpty(_)
             | Change::SetPaused { .. }
             | Change::SetUser(_)
             | Change::DeleteUser { .. }

@@ -39,20 +39,40 @@ fn existing(fields: &[(&str, bool)]) -> Plan {
     }))
 }
 
+/// The names of the arguments whose values differ.
+pub(super) fn differing<'a>(
+    known: &'a Map<String, Value>,
+    defined: &'a Map<String, Value>,
+) -> impl Iterator<Item = &'a String> {
+    let added = defined.keys().filter(|name| !known.contains_key(*name));
+    let names = known.keys().chain(added);
+    names.filter(|name| known.get(*name) != defined.get(*name))
+}
+
+/// Such as `arguments (x-message-ttl: 1000 → 2000)`.
+fn other_arguments(known: &Map<String, Value>, defined: &Map<String, Value>) -> String {
+    let changes = differing(known, defined).map(|name| {
+        let [old, new] =
+            [known, defined].map(|it| it.get(name).map_or("-".to_owned(), Value::to_string));
+        format!("{name}: {old} → {new}")
+    });
+    format!("arguments ({})", Vec::from_iter(changes).join(", "))
+}
+
 #[derive(Deserialize)]
-struct ExchangeDefinition {
-    vhost: Option<String>,
-    name: String,
+pub(super) struct ExchangeDefinition {
+    pub vhost: Option<String>,
+    pub name: String,
     #[serde(rename = "type")]
-    kind: String,
+    pub kind: String,
     #[serde(default = "yes")]
-    durable: bool,
+    pub durable: bool,
     #[serde(default)]
-    auto_delete: bool,
+    pub auto_delete: bool,
     #[serde(default)]
-    internal: bool,
+    pub internal: bool,
     #[serde(default)]
-    arguments: Map<String, Value>,
+    pub arguments: Map<String, Value>,
 }
 
 pub(super) fn exchange(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
@@ -72,7 +92,10 @@ pub(super) fn exchange(context: &PlanContext<'_>, object: &Value) -> Result<Plan
             ("durable", known.durable == definition.durable),
             ("auto_delete", known.auto_delete == definition.auto_delete),
             ("internal", known.internal == definition.internal),
-            ("arguments", known.arguments == definition.arguments),
+            (
+                &other_arguments(&known.arguments, &definition.arguments),
+                known.arguments == definition.arguments,
+            ),
         ]));
     }
     let defined = DefinedExchange {
@@ -87,18 +110,18 @@ pub(super) fn exchange(context: &PlanContext<'_>, object: &Value) -> Result<Plan
 }
 
 #[derive(Deserialize)]
-struct QueueDefinition {
-    vhost: Option<String>,
-    name: String,
+pub(super) struct QueueDefinition {
+    pub vhost: Option<String>,
+    pub name: String,
     /// Exports have it, but only the argument decides, as in RabbitMQ.
     #[serde(rename = "type", default)]
-    kind: Value,
+    pub kind: Value,
     #[serde(default = "yes")]
-    durable: bool,
+    pub durable: bool,
     #[serde(default)]
-    auto_delete: bool,
+    pub auto_delete: bool,
     #[serde(default)]
-    arguments: Map<String, Value>,
+    pub arguments: Map<String, Value>,
 }
 
 pub(super) fn queue(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
@@ -141,7 +164,10 @@ pub(super) fn queue(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
             ("type", has_type(known.r#type)),
             ("durable", known.durable == definition.durable),
             ("auto_delete", known.auto_delete == definition.auto_delete),
-            ("arguments", known.arguments == definition.arguments),
+            (
+                &other_arguments(&known.arguments, &definition.arguments),
+                known.arguments == definition.arguments,
+            ),
         ]);
         return Ok(plan.noting(lacks(&kept, "it exists already")));
     }

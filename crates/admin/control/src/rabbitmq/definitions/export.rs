@@ -70,6 +70,15 @@ impl<'t> Export<'t> {
             (name, value, objects)
         })
     }
+
+    /// The objects of the wanted categories, each with its category.
+    pub(super) fn objects(
+        self,
+        is_wanted: fn(&str) -> bool,
+    ) -> impl Iterator<Item = (String, Value)> {
+        let fields = self.fields().filter(move |(name, ..)| is_wanted(name));
+        fields.flat_map(|(name, _, objects)| objects.map(move |it| (name.clone(), it)))
+    }
 }
 
 impl<'t> NumerousObjects<'t> {
@@ -151,24 +160,6 @@ pub fn whole(topology: &Topology, only: Option<&Namespace>) -> Value {
     Value::Object(fields.collect())
 }
 
-/// The objects of all categories and all virtual hosts.
-pub(super) fn all_objects(topology: &Topology) -> RabbitDefinitions {
-    let numerous = NumerousObjects {
-        topology,
-        only: None,
-    };
-    let mut document = with_few_objects(topology, RabbitDefinitions::default());
-    numerous.add_of_rocketmq(&mut document);
-    RabbitDefinitions {
-        queues: numerous.queues().collect(),
-        exchanges: numerous.exchanges().collect(),
-        bindings: numerous.bindings(|it| !is_topic(it)).collect(),
-        users: Some(numerous.users().collect()),
-        permissions: Some(numerous.permissions().collect()),
-        ..document
-    }
-}
-
 fn head_of_all(topology: &Topology, version: &str) -> RabbitDefinitions {
     let cluster = parameters::cluster_name(topology);
     RabbitDefinitions {
@@ -230,7 +221,7 @@ fn document(format: &'static str, version: &str) -> RabbitDefinitions {
     }
 }
 
-fn vhost(namespace: &Namespace) -> ExportedVhost {
+pub(super) fn vhost(namespace: &Namespace) -> ExportedVhost {
     let spec = &namespace.spec;
     ExportedVhost {
         name: spec.name.to_string(),
@@ -303,7 +294,7 @@ fn is_topic(address: &Address) -> bool {
 }
 
 /// `None` if its source is not wanted, or if its queue is not exported.
-fn binding(
+pub(super) fn binding(
     topology: &Topology,
     binding: &Binding,
     vhost: Option<&str>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::bridge::BridgeKind;
-use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
+use api::definitions::{APPLY_HINT, DefinitionNote, DefinitionOutcome, ImportTotals};
 use api::mqtt_definitions::{is_merged, merge_sessions};
 use api::older_rabbitmq::{self, RabbitmqVersion};
 use broker::topology::{QueueType, Topology};
@@ -25,10 +25,10 @@ const PERMISSIONS: &str = "permissions";
 
 /// A document whose structure was checked.
 pub struct Definitions<'a> {
-    categories: &'a Map<String, Value>,
+    pub(super) categories: &'a Map<String, Value>,
     /// The only virtual host that the import changes.
-    vhost: Option<&'a str>,
-    rocketmq: RocketmqPlace,
+    pub(super) vhost: Option<&'a str>,
+    pub(super) rocketmq: RocketmqPlace,
     password_rule: PasswordRule,
     /// Of a new virtual host that names none.
     queue_type: QueueType,
@@ -219,7 +219,7 @@ impl<'a> Definitions<'a> {
         Ok(report)
     }
 
-    fn context<'c>(&'c self, topology: &'c Topology) -> PlanContext<'c> {
+    pub(super) fn context<'c>(&'c self, topology: &'c Topology) -> PlanContext<'c> {
         PlanContext {
             topology,
             vhost: self.vhost,
@@ -335,7 +335,7 @@ impl<'a> Definitions<'a> {
     }
 }
 
-fn is_bridge(category: &str, object: &Value) -> bool {
+pub(super) fn is_bridge(category: &str, object: &Value) -> bool {
     let component = object["component"].as_str();
     category == PARAMETERS && component.and_then(BridgeKind::of_component).is_some()
 }
@@ -373,6 +373,9 @@ impl ImportReport {
                 "definitions: {category} {}",
                 outcome.name()
             );
+        }
+        if self.notes.iter().any(|note| note.differs) {
+            tracing::warn!("definitions: {APPLY_HINT}");
         }
     }
 

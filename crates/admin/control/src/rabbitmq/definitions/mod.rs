@@ -10,14 +10,17 @@
 //! - [`rocketmq`]: RocketMQ's topics and groups, also from Apache's files. [`rocketmq_entries`]: its other objects.
 //! - [`authorization`]: the settings that narrow the users of a document.
 //! - [`preview`]: what an import would change.
+//! - [`apply`]: makes the server match a document. [`key`]: what tells objects apart, for both.
 //! - [`load`]: imports the file of the configuration when the server starts.
 
+pub(crate) mod apply;
 pub mod authorization;
 mod declared;
 pub mod export;
 mod ignored;
 pub mod import;
 mod kept_arguments;
+mod key;
 pub mod load;
 mod plan;
 pub(crate) mod preview;

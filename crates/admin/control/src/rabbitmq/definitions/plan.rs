@@ -130,8 +130,10 @@ pub(super) struct Plan {
     pub lost: Vec<String>,
     /// An application could tell one of these parts from what RabbitMQ does with it.
     pub is_noticed: bool,
-    /// The object exists with other values.
+    /// The object exists with other values, as the first of `lost` says.
     pub differs: bool,
+    /// What would give such a topic its settings. An import does not make this change.
+    pub replacement: Option<TopologyChange>,
 }
 
 impl Plan {

@@ -186,7 +186,11 @@ pub(super) fn topic(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
             return Err("an AMQP exchange has this name".to_owned());
         }
         Some(known) if definition::topic_settings(&known.spec) == settings => Plan::default(),
-        Some(_) => Plan::lost("it exists with other settings, and stays as it is"),
+        Some(_) => Plan {
+            differs: true,
+            replacement: Some(TopologyChange::SetPartitions(spec)),
+            ..Plan::lost("it exists with other settings, and stays as it is")
+        },
     };
     Ok(plan.losing(lost))
 }

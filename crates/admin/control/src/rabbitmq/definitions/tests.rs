@@ -410,7 +410,10 @@ fn an_object_that_exists_otherwise_is_not_as_defined() {
     document["exchanges"][0]["type"] = "fanout".into();
     document["queues"][0]["arguments"]["x-message-ttl"] = 5.into();
     let stays = "approximated: it exists and stays as it is, with other values of";
-    let expected = [format!("{stays} type"), format!("{stays} arguments")];
+    let expected = [
+        format!("{stays} type"),
+        format!("{stays} arguments (x-message-ttl: - → 5)"),
+    ];
     assert_eq!(reasons(&mut topology, &document), expected);
 }
 

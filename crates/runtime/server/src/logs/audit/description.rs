@@ -34,10 +34,17 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         TopologyChange::SetPartitions(spec) | TopologyChange::EditPartitions { spec, .. } => {
             named(ChangeKind::DeclareTopic.name(), &spec.name)
         }
-        TopologyChange::DeleteAddress { name, .. } => named(DELETE_ADDRESS, name),
+        TopologyChange::ConfigureAddress(spec) => named("configure exchange", &spec.name),
+        TopologyChange::DeleteAddress { name, .. }
+        | TopologyChange::DeleteIfEmpty(BindingTargetName::Address(name)) => {
+            named(DELETE_ADDRESS, name)
+        }
         TopologyChange::DeclareQueue(spec) => named(ChangeKind::DeclareQueue.name(), &spec.name),
         TopologyChange::ConfigureQueue(spec) => named("configure queue", &spec.name),
-        TopologyChange::DeleteQueue { name } => named(ChangeKind::DeleteQueue.name(), name),
+        TopologyChange::DeleteQueue { name }
+        | TopologyChange::DeleteIfEmpty(BindingTargetName::Queue(name)) => {
+            named(ChangeKind::DeleteQueue.name(), name)
+        }
         TopologyChange::Bind {
             source,
             target,
