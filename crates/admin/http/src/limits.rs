@@ -2,7 +2,9 @@
 
 use api::bridge::{BridgeAction, BridgeKind};
 use api::fields;
-use api::rabbitmq::{PolicyRule, RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter};
+use api::rabbitmq::{
+    ComponentValue, PolicyRule, RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter,
+};
 use api::request::{ChangeRequest, ParameterValue, UserChange};
 use api::schema::RowList;
 use broker::topology::{NamespaceSpec, PolicyLayer};
@@ -162,7 +164,13 @@ pub(super) fn find_parameter(
 }
 
 pub(super) fn parameter(request: &ApiRequest) -> ApiResult<RabbitVhostParameter> {
-    list::reply_one(request, find_parameter(request, request.path("component"))?)
+    let mut row = find_parameter(request, request.path("component"))?;
+    let stored = (request.scope()).and_then(|it| it.component_parameter(row.component, &row.name));
+    let user = request.user.identity.id();
+    if let Some(value) = stored.and_then(|it| control::bridges::for_creator(it, user)) {
+        row.value = ComponentValue::Bridge(value);
+    }
+    list::reply_one(request, row)
 }
 
 /// The kind of bridge in the path. Policymakers may change no other parameters.

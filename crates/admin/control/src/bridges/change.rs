@@ -268,7 +268,9 @@ impl<'a> NamedBridge<'a> {
         let mut planned = planned.map_err(ControlError::Invalid)?;
         if let Some(creator) = self.creator()? {
             (self.check_needs(&creator, &planned.needs)).map_err(ControlError::Invalid)?;
-            planned.parameter.creator = Some(creator);
+            // A creator can read the passwords, so an administrator who keeps those of another does not become one.
+            let knows_passwords = self.check_passwords(&creator, kind, value).is_ok();
+            planned.parameter.creator = knows_passwords.then_some(creator);
         }
         if let Some(user) = self.restricted_user() {
             (self.check_passwords(&user, kind, value)).map_err(ControlError::Invalid)?;

@@ -5,8 +5,8 @@
 //! - `migration`: what protects the shovels of a migration. [`watch`]: follows its source.
 //! - `peer_tests`: logs in at the peers of a definition. `faults`: the codes of reasons.
 //!
-//! Invariant: a stored value leaves this module only through `secrets::masked` or [`shown_uris`], or as the login at
-//! the source of a migration.
+//! Invariant: a stored value leaves this module only through `secrets::masked` or [`shown_uris`], as the login at
+//! the source of a migration, or [to the user](for_creator) who has given its passwords.
 
 mod change;
 mod check;
@@ -21,5 +21,5 @@ pub mod watch;
 pub(crate) use change::{change, permitted_definition, planned_definition};
 pub(crate) use migration::{check_vhost_deletion, is_part as is_part_of_migration};
 pub use peer_tests::test_peers;
-pub use secrets::shown_uris;
+pub use secrets::{for_creator, shown_uris};
 pub(crate) use secrets::{lacking_password, masked, passwords};

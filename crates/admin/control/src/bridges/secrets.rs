@@ -49,6 +49,11 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
     value
 }
 
+/// The value with its passwords, for the user who has given them. Terraform replaces a bridge that reads back otherwise.
+pub fn for_creator(parameter: &ComponentParameter, user_id: &str) -> Option<Value> {
+    (parameter.creator.as_deref() == Some(user_id)).then(|| stored(parameter))
+}
+
 /// Only for a comparison. `None` if it has none.
 pub(crate) fn passwords(parameter: &ComponentParameter) -> Option<String> {
     let uris = parsed_uris(stored(parameter));

@@ -97,7 +97,7 @@ pub struct RabbitVhostParameter {
 pub enum ComponentValue {
     Limits(RabbitLimits),
     OperatorPolicy(PolicyRule),
-    /// With `****` for each password.
+    /// With `****` for each password, unless its creator reads this one parameter.
     Bridge(Value),
 }
 
