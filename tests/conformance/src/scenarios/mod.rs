@@ -547,6 +547,16 @@ fn by_subject() -> Vec<Case> {
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);
     cases.push(plain(ProgramLanguage::Python, "timelines"));
+    cases.push(plain(ProgramLanguage::Python, "pauses"));
+    for (class, jars) in [
+        ("openwire.PausedQueue", "openwire-5.18"),
+        ("rocketmq.PausedGroup", "rocketmq-5.3"),
+    ] {
+        cases.push(Case {
+            tier: Tier::All,
+            ..java(class, jars)
+        });
+    }
     cases.push(Case {
         name: "never_lose destinations".into(),
         setup: ServerSetup::Forgetful,

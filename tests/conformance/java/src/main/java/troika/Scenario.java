@@ -173,6 +173,11 @@ public final class Scenario {
     tellHarness("KILL ME", "RESTARTED");
   }
 
+  /** Has an operator's command executed: `troika` with these words. */
+  public void operate(String... words) throws IOException {
+    tellHarness("OPERATE " + String.join(" ", words), "DONE");
+  }
+
   /** Reads one line from the harness; null at its end. */
   public String line() throws IOException {
     return stdin.readLine();
