@@ -53,7 +53,7 @@ pub enum AckMode {
     Manual,
     /// The broker settles it on delivery.
     Auto,
-    /// For automatic acks on another thread: the front end accepts it when it sends it. Until then, it can return to
+    /// For a client that acknowledges nothing: the front end accepts it when it sends it. Until then, it can return to
     /// the queue. It counts like `Auto`.
     OnSend,
     /// Never: the message stays in the queue, and is read even if it is delivered to another

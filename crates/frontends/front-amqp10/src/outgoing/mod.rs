@@ -101,6 +101,9 @@ impl OutgoingLink {
             ack_mode: options.ack_mode,
             is_exclusive: options.exclusivity == Exclusivity::Exclusive,
         });
+        if self.sends_settled && options.ack_mode == AckMode::Manual {
+            options.ack_mode = AckMode::OnSend;
+        }
         scope.command(permit.attach(token, id, options));
         Ok(token)
     }

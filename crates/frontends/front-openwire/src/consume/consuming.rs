@@ -63,9 +63,14 @@ impl OpenwireConsumers {
         if let Some(opening) = &mut consumer.opening {
             opening.add_attachment();
         }
+        let stomp = scope.wire.stomp.as_ref();
+        let is_automatic = stomp.is_some_and(|it| it.is_automatic(consumer.id.value));
         let part = QueueAttachment::new(attached, queue, source, mode, claim);
         let options = ConsumerOptions {
-            ack_mode: mode,
+            ack_mode: match mode {
+                AckMode::Manual if is_automatic => AckMode::OnSend,
+                mode => mode,
+            },
             exclusivity,
             priority,
             filter,

@@ -68,6 +68,12 @@ impl StompBody<'_> {
 }
 
 impl StompOutput {
+    /// Whether the client of a subscription acknowledges nothing.
+    pub fn is_automatic(&self, number: i64) -> bool {
+        let subscription = self.subscriptions.get(number);
+        subscription.is_some_and(|it| it.ack_mode == StompAckMode::Auto)
+    }
+
     /// Writes a stored message. `queue` is set if it comes from one. Returns its id and expiration.
     pub fn write_stored(
         &mut self,
