@@ -435,6 +435,7 @@ fn by_subject() -> Vec<Case> {
         "migration_watch",
         "amqp_permissions",
         "amqp_policies",
+        "order_by_key",
         "amqp_shovels",
         "bridge_dialling",
         "amqp_federation",

@@ -370,6 +370,11 @@ mod tests {
             (User, json!({}), "no policy provided"),
             (
                 User,
+                json!({"message-group-by": "customer"}),
+                r#"<<"customer">> is not a valid key of message groups. Must be routing-key or header:NAME"#,
+            ),
+            (
+                User,
                 json!({"max-length": "x"}),
                 r#"<<"x">> is not a valid maximum length"#,
             ),
