@@ -23,6 +23,10 @@ pub enum UserVerb {
         /// Separated by commas
         #[arg(long, value_name = "TAGS", value_delimiter = ',')]
         tags: Vec<String>,
+        /// The virtual host of its clients that name none, such as those of JMS and RocketMQ
+        #[arg(long, value_name = "VHOST")]
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        home: Option<String>,
     },
     /// Create users with random passwords that are fast to check, and print them as CSV
     ///
@@ -47,6 +51,17 @@ pub enum UserVerb {
         /// Remove the key
         #[arg(long)]
         no_key: bool,
+    },
+    /// Set the home of a user; connected clients stay in their virtual host
+    Set {
+        name: String,
+        /// The virtual host of its clients that name none; the user needs a permission there
+        #[arg(long, value_name = "VHOST", required_unless_present = "no_home")]
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        home: Option<String>,
+        /// Remove the home
+        #[arg(long, conflicts_with = "home")]
+        no_home: bool,
     },
     /// Replace the tags of a user
     Tags { name: String, tags: Vec<String> },
@@ -108,8 +123,10 @@ pub fn change_user(verb: UserVerb, server: &ServerOptions) -> Result<(), Command
             name,
             password,
             tags,
+            home,
         } => ChangeRequest::AddUser(UserChange {
             name,
+            home,
             password: Some(password.take()?),
             tags: Some(tags),
             ..UserChange::default()
@@ -130,6 +147,11 @@ pub fn change_user(verb: UserVerb, server: &ServerOptions) -> Result<(), Command
                 ..UserChange::default()
             })
         }
+        UserVerb::Set { name, home, .. } => ChangeRequest::ChangeUser(UserChange {
+            name,
+            home: Some(home.unwrap_or_default()),
+            ..UserChange::default()
+        }),
         UserVerb::Tags { name, tags } => ChangeRequest::ChangeUser(UserChange {
             name,
             tags: Some(tags),

@@ -404,6 +404,7 @@ pub(super) fn user(user: &UserSpec) -> UserRow {
     UserRow {
         name: user.name.to_string(),
         tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
+        home: text(&user.home),
         has_password: !user.password_hash.is_empty(),
         has_secret_key: user.signing_secret.is_some(),
         loopback_only: user.loopback_only,

@@ -211,6 +211,10 @@ fn set_user(
     change: &UserChange,
 ) -> Result<(), ControlError> {
     let rule = password_rule(handle)?;
+    let new_home = change.home.as_deref().filter(|it| !it.is_empty());
+    if let Some(home) = new_home.filter(|it| spec.home.as_deref() != Some(*it)) {
+        scope(&handle.topology()?, home)?;
+    }
     let spec = with_change(spec, change, &rule)?;
     let name = Arc::clone(&spec.name);
     apply_to_user(handle, TopologyChange::SetUser(spec))?;
@@ -257,6 +261,9 @@ fn with_change(
             )));
         }
         spec.tags = restricting_tags::without_endings(tags);
+    }
+    if let Some(home) = &change.home {
+        spec.home = (!home.is_empty()).then(|| home.as_str().into());
     }
     if let Some(max) = change.max_connections {
         spec.connections_max = u64::try_from(max).ok();

@@ -55,6 +55,7 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
         "password_hash",
         "hashing_algorithm",
         "limits",
+        "home",
     ];
     let fields = request.fields(&[], &known)?;
     let given = fields.get("tags");
@@ -70,6 +71,7 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
         name: request.path("user").to_owned(),
         password: Some(new_password(&fields)?),
         tags: Some(tags(given)?),
+        home: text(&fields, "home")?.map(str::to_owned),
         ..UserChange::default()
     };
     request.change(match is_new {

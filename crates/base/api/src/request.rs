@@ -541,6 +541,9 @@ pub struct UserChange {
     /// The key for the signatures of RocketMQ clients. With an empty one, none is accepted.
     pub secret_key: Option<SecretKey>,
     pub tags: Option<Vec<String>>,
+    /// The virtual host of the user's clients that name none. An empty name removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<String>,
     /// A negative number ends the limit.
     pub max_connections: Option<i64>,
     /// A negative number ends the limit.

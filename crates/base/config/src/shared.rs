@@ -125,6 +125,7 @@ fn user_values(user: &UserConfig) -> Value {
         secret_key,
         tags,
         loopback_only,
+        home,
         permissions,
         // The hash of release 0.6.0 leaves it out.
         initial: _,
@@ -139,7 +140,10 @@ fn user_values(user: &UserConfig) -> Value {
         PasswordConfig::Clear(text) => json!(["clear", text]),
         PasswordConfig::Hash(text) => json!(["hash", text]),
     });
-    let values = json!([name, password, secret_key, tags, loopback_only]);
+    let mut values = json!([name, password, secret_key, tags, loopback_only]);
+    if let Some(home) = home {
+        values = json!([values, home]);
+    }
     match permissions {
         Some(permissions) => json!([values, permissions]),
         None => values,

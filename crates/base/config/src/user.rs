@@ -24,6 +24,7 @@ pub struct UserConfig {
     pub secret_key: Option<SecretKey>,
     pub tags: Vec<String>,
     pub loopback_only: bool,
+    pub home: Option<String>,
     /// `None`: the tags decide what a new user gets.
     pub permissions: Option<Vec<PermissionConfig>>,
     /// The user outlasts the entry.
@@ -89,6 +90,8 @@ section! {
         tags: Vec<String>;
         /// The user can log in from this machine only.
         loopback_only: bool;
+        /// The user's clients enter this virtual host if they [name none](../operate/access.md#homes).
+        home: Option<String>;
         /// Each entry names a `vhost`, and has the regular expressions `configure`, `write` and `read` for it.
         permissions: Option<Vec<PermissionConfig>>, kind(Kind::Tables), unset("the tags decide");
         /// The user [stays](../operate/access.md#initial-users) when you remove the entry.
@@ -107,6 +110,7 @@ impl TryFrom<RawUserConfig> for UserConfig {
             secret_key,
             tags,
             loopback_only,
+            home,
             permissions,
             initial,
         } = written;
@@ -120,12 +124,16 @@ impl TryFrom<RawUserConfig> for UserConfig {
                 ));
             }
         };
+        if home.as_deref() == Some("") {
+            return Err(format!("the home of user \"{name}\" must not be empty"));
+        }
         Ok(UserConfig {
             name,
             password,
             secret_key,
             tags,
             loopback_only,
+            home,
             permissions,
             initial,
             is_of_environment: false,
@@ -142,6 +150,7 @@ impl UserConfig {
             secret_key: None,
             tags: Vec::new(),
             loopback_only: false,
+            home: None,
             permissions: None,
             initial: false,
             is_of_environment: false,

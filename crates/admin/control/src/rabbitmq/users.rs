@@ -35,6 +35,8 @@ pub(super) struct UserDefinition {
     #[serde(default)]
     limits: Map<String, Value>,
     disabled: Option<bool>,
+    /// RabbitMQ's definitions lack it, so only an empty name removes a home.
+    home: Option<String>,
 }
 
 /// Some clients, and RabbitMQ 3.8, separate them by commas.
@@ -130,7 +132,11 @@ impl UserDefinition {
                 .disabled
                 .unwrap_or(known.is_some_and(|known| known.is_disabled)),
             password_hash: hash.into(),
-            home: known.and_then(|known| known.home.clone()),
+            home: match self.home.as_deref() {
+                None => known.and_then(|known| known.home.clone()),
+                Some("") => None,
+                Some(home) => Some(home.into()),
+            },
             ..UserSpec::created(&self.name)
         };
         if let Some(secret) = self.secret_key.as_deref().filter(|it| !it.is_empty()) {
@@ -200,6 +206,7 @@ pub fn definition(user: &UserSpec) -> RabbitUser {
         tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
         limits: limits(user),
         disabled: user.is_disabled.then_some(true),
+        home: user.home.as_deref().map(str::to_owned),
     }
 }
 

@@ -194,6 +194,9 @@ pub struct VhostRow {
 pub struct UserRow {
     pub name: String,
     pub tags: Vec<String>,
+    /// The virtual host of the user's clients that name none.
+    #[serde(default)]
+    pub home: Option<String>,
     pub has_password: bool,
     pub has_secret_key: bool,
     pub loopback_only: bool,

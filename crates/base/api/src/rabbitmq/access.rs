@@ -56,6 +56,9 @@ pub struct RabbitUser {
     /// Only for a user that RocketMQ's tools have disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
+    /// The virtual host of the user's clients that name none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<String>,
 }
 
 /// Regular expressions for the names of resources.

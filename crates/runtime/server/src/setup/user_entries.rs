@@ -50,6 +50,8 @@ struct EntryValues {
     secret_hash: String,
     tags: Vec<String>,
     loopback_only: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    home: Option<String>,
     permissions: Option<Vec<PermissionConfig>>,
     /// The configuration still has the entry.
     is_listed: bool,
@@ -61,6 +63,7 @@ struct DueValues {
     secret: bool,
     tags: bool,
     loopback_only: bool,
+    home: bool,
 }
 
 /// Tells commands from changes of the settings, for an entry without a record.
@@ -203,6 +206,7 @@ impl EntryValues {
             secret_hash,
             tags: entry.tags.clone(),
             loopback_only: entry.loopback_only,
+            home: entry.home.clone(),
             permissions: entry.permissions.clone(),
             is_listed: true,
         })
@@ -315,6 +319,7 @@ impl UserEntries<'_> {
             secret: has_new_secret,
             tags: values.tags != applied.tags,
             loopback_only: values.loopback_only != applied.loopback_only,
+            home: values.home != applied.home,
         };
         let mut user = self.updated(entry, &values, known, &due);
         if values.permissions != applied.permissions {
@@ -396,6 +401,9 @@ impl UserEntries<'_> {
         }
         if due.tags {
             user.tags = users::tags(entry);
+        }
+        if due.home {
+            user.home = entry.home.as_deref().map(Into::into);
         }
         if due.loopback_only {
             user.loopback_only = entry.loopback_only;
@@ -484,6 +492,7 @@ impl UserEntries<'_> {
             secret: is_due("secret_key") || signs_with_password,
             tags: is_due("tags"),
             loopback_only: !entry.initial || is_due("loopback_only"),
+            home: entry.home.is_some() && is_due("home"),
         };
         let mut user = self.updated(entry, values, known, &due);
         user.needs_permissions |= entry.permissions.is_some();

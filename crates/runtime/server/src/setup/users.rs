@@ -532,7 +532,11 @@ pub(super) fn spec(user: &UserConfig, password_hash: &str, known: Option<&UserSp
         connections_max: known.and_then(|known| known.connections_max),
         channels_max: known.and_then(|known| known.channels_max),
         publish_rate: known.map(|known| known.publish_rate).unwrap_or_default(),
-        home: known.and_then(|known| known.home.clone()),
+        home: user
+            .home
+            .as_deref()
+            .map(Arc::from)
+            .or_else(|| known?.home.clone()),
         ..UserSpec::configured(&user.name, password_hash)
     }
 }

@@ -45,7 +45,7 @@ const fn category(name: &'static str, plan: PlanObject, keys: &'static str) -> D
 /// In the order in which RabbitMQ imports those that it has.
 #[rustfmt::skip]
 pub(super) static CATEGORIES: [DefinedCategory; 17] = [
-    category("users", user, "name password password_hash hashing_algorithm tags limits disabled secret_key"),
+    category("users", user, "name password password_hash hashing_algorithm tags limits disabled secret_key home"),
     category("vhosts", vhost,
         "name limits metadata tracing description tags default_queue_type protected_from_deletion"),
     category("permissions", permission, "vhost user configure write read rocketmq_acl rocketmq_account"),
