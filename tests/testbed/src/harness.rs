@@ -255,7 +255,7 @@ impl GatewayHarness {
         frontend
             .and_then(|it| it.as_activemq())
             .expect("it is installed")
-            .activemq_report()
+            .activemq_report(NamespaceId::DEFAULT)
             .broker_name
     }
 

@@ -217,7 +217,7 @@ const KINDS: [ListKind; 26] = [
         name: "users",
         objects: ListedObjects::Users,
         columns: &fields!(UserRow:
-            name, tags, has_password, has_secret_key, loopback_only, max_connections, max_channels,
+            name, tags, home, has_password, has_secret_key, loopback_only, max_connections, max_channels,
             max_publish_rate, max_publish_bytes_rate,
         ),
     },
@@ -244,7 +244,7 @@ const KINDS: [ListKind; 26] = [
     ListKind {
         name: "transactions",
         objects: ListedObjects::Transactions,
-        columns: &fields!(TransactionRow: xid, user, age_s, sends, acknowledgements, queues),
+        columns: &fields!(TransactionRow: xid, vhost, user, age_s, sends, acknowledgements, queues),
     },
     ListKind {
         name: "tables",

@@ -9,6 +9,7 @@ use broker::command_batch::{Command, DeleteCondition};
 use broker::event::{CommandAnswer, QueueStatus};
 use broker::id::{NamespaceId, SessionId};
 use broker::limits_met::{Limit, LimitedParty};
+use broker::shard_state::TransactionDecision;
 use broker::topology::{NamespaceSpec, Queue, QueueType, TopologyChange, TopologyScope};
 use declarations::predeclared::is_reserved_name;
 use declarations::rabbitmq::definition::DefinedQueue;
@@ -22,8 +23,8 @@ use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::execute::execute;
 use crate::object_change::{ObjectChange, refused_queue};
-use crate::queries;
 use crate::rabbitmq::{arguments, pid};
+use crate::{queries, transactions};
 
 /// One query of the event loop counts for at most this many addresses.
 const COUNTED_ADDRESSES_MAX: usize = 256;
@@ -224,9 +225,25 @@ pub(super) fn delete_vhost(
     }
     let change = TopologyChange::DeleteNamespace { name: name.into() };
     change_in(handle, NamespaceId::DEFAULT, change)?;
-    Ok((held > 0).then(|| {
-        format!("virtual host \"{name}\" was deleted with {held} delayed messages: they are lost")
-    }))
+    // No client could decide them any more.
+    for branch in transactions::prepared_in(handle, namespace)? {
+        transactions::decide(handle, &branch.name, TransactionDecision::Abort)?;
+    }
+    let homeless = topology
+        .users()
+        .filter(|it| it.home.as_deref() == Some(name))
+        .count();
+    let notes = [
+        (held > 0).then(|| format!("virtual host \"{name}\" was deleted with {held} delayed messages: they are lost")),
+        (homeless > 0).then(|| format!(
+            "virtual host \"{name}\" is still the home of users, whose clients are refused unless they name another: \
+             see `troika user list`"
+        )),
+    ];
+    Ok(notes
+        .into_iter()
+        .flatten()
+        .reduce(|all, note| format!("{all}; {note}")))
 }
 
 /// Starts or stops to trace the messages of a virtual host.

@@ -14,7 +14,7 @@ use broker::counters::{
 };
 use broker::drops::DropCounters;
 use broker::id::{AddressId, Millis, NamespaceId, QueueId};
-use gateway::frontend::{Alarms, Frontend, Protocol};
+use gateway::frontend::{Alarms, Protocol};
 use gateway::report::{
     ActivemqReport, ChurnCounters, GroupName, GroupReport, TopicReport, TrafficReport,
 };
@@ -104,25 +104,18 @@ pub(super) fn topics_after(
     last: Option<Box<str>>,
 ) -> Result<Vec<TopicReport>, LoopEnded> {
     handle.ask(move |view| {
-        let frontend = frontend_of(view, Protocol::Openwire, namespace);
-        let frontend = frontend.and_then(|it| it.as_activemq());
-        let topics = frontend.map(|f| f.topic_reports(last.as_deref(), SLICE_MAX));
+        let frontend = frontends::activemq(view);
+        let topics = frontend.map(|f| f.topic_reports(namespace, last.as_deref(), SLICE_MAX));
         topics.unwrap_or_default()
     })
 }
 
-/// The front end of a protocol, if it works in this namespace.
-fn frontend_of<'a>(
-    view: &'a mut LoopView<'_>,
-    protocol: Protocol,
-    namespace: NamespaceId,
-) -> Option<&'a mut dyn Frontend> {
-    let frontends = &mut view.event_loop.frontends;
-    let is_there = frontends.namespace(protocol) == namespace;
-    frontends.at(protocol).filter(|_| is_there)
+/// The virtual hosts that can have such topics.
+pub fn jms_namespaces(handle: &ControlHandle) -> Result<Vec<NamespaceId>, LoopEnded> {
+    handle.ask(|view| frontends::activemq(view).map_or_else(Vec::new, |it| it.jms_namespaces()))
 }
 
-/// The namespace in which the front end of a protocol works.
+/// The default virtual host of a protocol whose clients name none.
 pub fn namespace_of(handle: &ControlHandle, protocol: Protocol) -> Result<NamespaceId, LoopEnded> {
     handle.ask(move |view| view.event_loop.frontends.namespace(protocol))
 }
@@ -205,9 +198,17 @@ pub fn overview(view: &mut LoopView<'_>) -> Overview {
 
 /// The broker as ActiveMQ's tools see it, and the bytes of messages in memory.
 pub fn activemq_report(handle: &ControlHandle) -> Result<(ActivemqReport, u64), LoopEnded> {
-    handle.ask(|view| {
+    activemq_report_in(handle, namespace_of(handle, Protocol::Openwire)?)
+}
+
+/// The same for the clients of one virtual host.
+pub fn activemq_report_in(
+    handle: &ControlHandle,
+    namespace: NamespaceId,
+) -> Result<(ActivemqReport, u64), LoopEnded> {
+    handle.ask(move |view| {
         let frontend = frontends::activemq(view);
-        let report = frontend.map(|frontend| frontend.activemq_report());
+        let report = frontend.map(|frontend| frontend.activemq_report(namespace));
         let held_bytes = view.event_loop.engine.held_bytes() as u64;
         (report.unwrap_or_default(), held_bytes)
     })

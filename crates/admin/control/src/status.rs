@@ -117,9 +117,11 @@ fn certificate(file: &Path) -> CertificateExpiry {
 
 fn topics(handle: &ControlHandle, topology: &Topology) -> Result<usize, LoopEnded> {
     let stored = topology.all_addresses();
-    let stored = stored.filter(|address| lists::is_topic(address)).count();
-    let namespace = queries::namespace_of(handle, Protocol::Openwire)?;
-    Ok(stored + lists::jms_topics(handle, namespace)?.len())
+    let mut count = stored.filter(|address| lists::is_topic(address)).count();
+    for namespace in queries::jms_namespaces(handle)? {
+        count += lists::jms_topics(handle, namespace)?.len();
+    }
+    Ok(count)
 }
 
 fn groups(handle: &ControlHandle, topology: &Topology) -> Result<usize, LoopEnded> {

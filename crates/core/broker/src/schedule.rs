@@ -238,6 +238,7 @@ pub struct RewrittenMessage {
 /// A message that a job has sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JobOccurrence {
+    pub namespace: NamespaceId,
     pub address: Box<str>,
     pub key: Box<str>,
     pub message: RewrittenMessage,

@@ -104,7 +104,9 @@ impl AmqpConnection {
                 Ok(())
             }
             (AmqpConnectionPhase::Opening, Method::ConnectionOpen { vhost }) => {
-                self.enter_vhost(vhost, scope)?;
+                let user = self.client.user();
+                let chosen = user.map(|it| it.named_or_chosen(scope.cx.topology, vhost).to_owned());
+                self.enter_vhost(&chosen.unwrap_or_default(), scope)?;
                 self.notify(CodecNotice::Opened);
                 self.enter(AmqpConnectionPhase::Running);
                 self.start_heartbeats(scope);

@@ -109,7 +109,8 @@ impl AmqpConnection {
                 },
                 Some(user),
             ) if self.phase() == AmqpConnectionPhase::Opening => {
-                let namespace = scope.cx.topology.namespace(vhost);
+                let topology = scope.cx.topology;
+                let namespace = topology.namespace(user.named_or_chosen(topology, vhost));
                 let (cx, session) = (&mut *scope.cx, self.session);
                 cx.must_wait_to_enter(session, user, namespace, None)
                     || cx.must_wait_for_predecessors(

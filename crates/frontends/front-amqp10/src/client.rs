@@ -74,7 +74,7 @@ impl Amqp10ClientState {
             needs_review: false,
             reviews: 0,
             renewal: None,
-            jms: JmsClient::new(namespace),
+            jms: JmsClient::new(),
             failure: None,
             is_dismissed: false,
         }

@@ -4,8 +4,10 @@
 //!
 //! | client | order |
 //! |---|---|
-//! | with a certificate | `mqtt_default_vhosts`, `mqtt_port_to_vhost_mapping`, `vhost:user`, the setting |
-//! | without | `vhost:user`, `mqtt_port_to_vhost_mapping`, the setting |
+//! | with a certificate | `mqtt_default_vhosts`, `mqtt_port_to_vhost_mapping`, `vhost:user` |
+//! | without | `vhost:user`, `mqtt_port_to_vhost_mapping` |
+//!
+//! If none is named, [`User::choose_vhost`] decides, with the setting as the default.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,11 +50,23 @@ pub struct MqttClaim {
     vhost: Box<str>,
     /// The client has named the virtual host, not an operator.
     is_chosen: bool,
+    /// Nobody has named it, and the user is not known yet.
+    is_default: bool,
+    /// For a refusal, if nobody has named it.
+    pub hint: Option<String>,
 }
 
 impl MqttClaim {
     pub fn vhost(&self) -> &str {
         &self.vhost
+    }
+
+    /// The credentials are right.
+    pub fn follow_user(&mut self, user: &User, topology: &Topology) {
+        if std::mem::take(&mut self.is_default) {
+            self.vhost = user.choose_vhost(topology, &self.vhost).into();
+            self.hint = Some(user.home_hint(topology));
+        }
     }
 }
 
@@ -148,6 +162,8 @@ impl MqttLogins {
         let claim = MqttClaim {
             vhost: vhost.unwrap_or(self.settings.default_vhost()).into(),
             is_chosen: chosen.is_some(),
+            is_default: vhost.is_none(),
+            hint: None,
         };
         (claim, chosen.map_or(user_name, |(_, name)| name))
     }
@@ -181,7 +197,10 @@ impl MqttLogins {
         };
         let namespace = self.enter_vhost(&claim, &user, session, replaced, cx);
         let namespace = namespace.map_err(|(refusal, why)| {
-            let reason = format!("vhost \"{}\" refused: {why}", shown(&claim.vhost));
+            let mut reason = format!("vhost \"{}\" refused: {why}", shown(&claim.vhost));
+            if let (MqttLoginRefusal::NotAuthorized, Some(hint)) = (refusal, &claim.hint) {
+                reason = format!("{reason}; {hint}");
+            }
             cx.connections.set_end_reason(session, &reason);
             refusal
         })?;
@@ -200,7 +219,7 @@ impl MqttLogins {
         client_id: &str,
         jms: &SharedJms,
     ) -> Rights {
-        let entries = jms.state().settings.authorization.clone();
+        let entries = jms.settings.authorization.clone();
         Rights::mqtt(user, session, self.identity(client_id), entries)
     }
 

@@ -170,6 +170,10 @@ impl MqttConnection {
         result: Result<User, Denied>,
         scope: &mut MqttScope<'_, '_>,
     ) -> Result<(), MqttFault> {
+        let claim = self.hello.as_mut().and_then(|hello| hello.claim.as_mut());
+        if let (Ok(user), Some(claim)) = (&result, claim) {
+            claim.follow_user(user, scope.cx.topology);
+        }
         if let (Ok(user), Some(hello)) = (&result, &self.hello)
             && let (Some(claim), will) = (&hello.claim, hello.will.as_ref())
             && (self.login_must_wait(user, claim, will.map(|it| it.will().topic), scope)
@@ -186,7 +190,8 @@ impl MqttConnection {
         let hint = result
             .as_ref()
             .err()
-            .map(|it| it.explain("the login was refused"));
+            .map(|it| it.explain("the login was refused"))
+            .or_else(|| claim.hint.clone());
         let (shared, session) = (&*scope.shared, self.session);
         let entered =
             (shared.logins).enter(claim, result, session, &self.client_id, shared, scope.cx);
@@ -497,7 +502,7 @@ fn check_connect(connect: &MqttConnect<'_>, settings: &MqttSettings) -> Result<(
     check_message(&will.as_publish())
 }
 
-/// `hint` says how a client without valid credentials would be admitted.
+/// `hint` says how the client would be admitted.
 fn login_fault(refusal: MqttLoginRefusal, hint: Option<String>) -> MqttFault {
     match refusal {
         MqttLoginRefusal::BadCredentials => MqttFault::new(
@@ -507,7 +512,10 @@ fn login_fault(refusal: MqttLoginRefusal, hint: Option<String>) -> MqttFault {
         MqttLoginRefusal::Unavailable => {
             MqttFault::new(MqttReason::SERVER_UNAVAILABLE, BACKEND_SILENT)
         }
-        MqttLoginRefusal::NotAuthorized => MqttFault::forbidden("access to the vhost is refused"),
+        MqttLoginRefusal::NotAuthorized => {
+            let hint = hint.map(|it| format!("; {it}")).unwrap_or_default();
+            MqttFault::forbidden(format!("access to the vhost is refused{hint}"))
+        }
         MqttLoginRefusal::QuotaExceeded => MqttFault::new(
             MqttReason::QUOTA_EXCEEDED,
             "the vhost or the user has too many connections",

@@ -450,7 +450,7 @@ impl MqttScope<'_, '_> {
             },
             WillAuthor::Decided => return None,
         };
-        let entries = self.shared.jms.state().settings.authorization.clone();
+        let entries = self.shared.jms.settings.authorization.clone();
         let identity = self.shared.logins.identity(client_id);
         Some(Rights::mqtt(
             user,

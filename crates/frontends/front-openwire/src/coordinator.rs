@@ -1,21 +1,13 @@
-//! State that only OpenWire and STOMP connections share. What they share with all JMS clients is in [`jms`].
-
-use std::collections::{BTreeMap, BTreeSet};
+//! State that the OpenWire and STOMP connections of all virtual hosts share.
 
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::{Millis, SessionId};
-use declarations::activemq::destination::DestinationName;
+use broker::id::Millis;
 use gateway::frontend::{DiskUsage, ProcessMemory};
 use gateway::routing::Routing;
-use jms::ConsumerKey;
-use openwire::{DestinationInfo, MessageId, ProducerId, WireFormatOptions};
+use openwire::{MessageId, ProducerId, WireFormatOptions};
 
-use crate::advisory::foreign_clients::ForeignClients;
 use crate::connection::cluster_clients::ClusterClients;
-use crate::network::Networks;
-use crate::plugins::enqueue_times::EnqueueTimes;
 use crate::settings::OpenwireSettings;
-use crate::transaction::xa_branches::ActiveBranches;
 
 /// A quarter of what ActiveMQ offers: a client with transactions fills every slot with the id of a finished one.
 const CACHE_SLOTS: i32 = 256;
@@ -25,23 +17,15 @@ pub(crate) struct OpenwireCoordinator {
     /// The server's side of the negotiation.
     pub options: WireFormatOptions,
     pub cluster_clients: ClusterClients,
-    pub branches: ActiveBranches,
-    pub foreign_clients: ForeignClients,
-    pub networks: Networks,
-    /// The commands that have created temporary destinations. New watchers get them unchanged.
-    pub temporary_infos: BTreeMap<(SessionId, DestinationName), DestinationInfo>,
     /// The producer of all advisories, and the number of its messages.
     advisory_producer: ProducerId,
     advisories_sent: i64,
-    /// Consumers that attach to matching queues created later.
-    pub followers: BTreeSet<(SessionId, ConsumerKey)>,
     pub sequence: DispatchSequence,
     pub routing: Routing,
     /// The record of the current message; kept to reuse its memory.
     pub record_buffer: Vec<u8>,
     pub disk: Option<DiskUsage>,
     pub memory: ProcessMemory,
-    pub enqueue_times: EnqueueTimes,
     pub openwire_counters: ProtocolCounters,
     pub stomp_counters: ProtocolCounters,
 }
@@ -63,8 +47,6 @@ impl OpenwireCoordinator {
         };
         OpenwireCoordinator {
             cluster_clients: ClusterClients::new(&settings.openwire),
-            networks: Networks::new(&settings.networks),
-            temporary_infos: BTreeMap::new(),
             advisory_producer: ProducerId {
                 connection_id: format!("{}:1", settings.broker_id).into(),
                 value: 0,
@@ -73,15 +55,11 @@ impl OpenwireCoordinator {
             advisories_sent: 0,
             settings,
             options,
-            branches: ActiveBranches::default(),
-            foreign_clients: ForeignClients::default(),
-            followers: BTreeSet::new(),
             sequence: DispatchSequence::default(),
             routing: Routing::default(),
             record_buffer: Vec::new(),
             disk: None,
             memory: ProcessMemory::default(),
-            enqueue_times: EnqueueTimes::default(),
             openwire_counters: ProtocolCounters::default(),
             stomp_counters: ProtocolCounters::default(),
         }

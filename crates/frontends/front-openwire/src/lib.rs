@@ -4,8 +4,9 @@
 //!
 //! `OpenwireConnection` passes the commands of one client to its parts: sessions, consumers, transactions and blocked
 //! sends. These answer the client and ask the broker through an `OpenwireScope`. `OpenwireCoordinator` has what
-//! all connections share, and [`jms`] what they share with other protocols. A connection runs another one only
-//! through `OpenwireScope::with_other`: to send it an advisory, or to close it when its client has reconnected.
+//! all connections share, `OpenwireVhost` what those of one virtual host share, and [`jms`] what these share with other
+//! protocols. A connection runs another one only through `OpenwireScope::with_other`: to send it an advisory, or to
+//! close it when its client has reconnected.
 //!
 //! One connection is one broker session; the client's own sessions inside it are only bookkeeping.
 //! Commands are executed in order. If a command needs a resource that does not exist yet, it
@@ -31,6 +32,7 @@
 //!
 //! # Invariants
 //!
+//! - A connection works in the virtual host that its first login has chosen, and learns of no other one.
 //! - Every command that requests a response gets one, and only after its effects are durable.
 //! - Watchers get a temporary destination's advisory before its creator gets the response.
 //! - A delivery is settled at most once, however its connection ends.
@@ -56,21 +58,24 @@ mod settings;
 mod stomp;
 mod tables;
 mod transaction;
+mod vhost;
 mod wire;
 
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 pub use settings::OpenwireSettings;
 
 use broker::event::Event;
-use broker::id::{Millis, SessionId};
-use broker::topology::{Topology, TopologyFact};
+use broker::id::{Millis, NamespaceId, QueueId, SessionId};
+use broker::topology::{BindingTarget, QueueSpec, TopologyFact};
+use declarations::activemq::names::SUBSCRIPTION;
+use declarations::activemq::sharing::NetworkDefinition;
 use gateway::clock::Clocks;
 use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use gateway::frontend::{Context, Frontend, FrontendHooks, Peer, Protocol};
 use gateway::operated::FrontendTable;
 use gateway::serving::ServingNodes;
 use gateway::shell::{Connection, Input, Service, Shell, Signal};
-use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed};
+use jms::{HOUSEKEEPING_SESSION, SharedJms, is_followed, namespace_of_answer};
 
 use crate::connection::OpenwireConnection;
 use crate::connection::client::OpenwireClientInfo;
@@ -78,6 +83,7 @@ use crate::connection::cluster_clients::send_changed_nodes;
 use crate::connection::connections::{CoordinatorScope, ServedConnection, listeners};
 use crate::coordinator::OpenwireCoordinator;
 use crate::stomp::StompConnection;
+use crate::vhost::OpenwireVhosts;
 use crate::wire::ClientWire;
 use crate::wire::scope::OpenwireScope;
 
@@ -86,15 +92,19 @@ pub struct OpenwireFrontend {
     shared: OpenwireCoordinator,
     /// This front end is its host.
     jms: SharedJms,
+    vhosts: OpenwireVhosts,
     shell: Shell<ServedConnection>,
+    has_begun: bool,
 }
 
 impl OpenwireFrontend {
     pub fn new(settings: OpenwireSettings, jms: SharedJms) -> OpenwireFrontend {
         OpenwireFrontend {
+            vhosts: OpenwireVhosts::new(settings.networks.clone()),
             shared: OpenwireCoordinator::new(settings),
             jms,
             shell: Shell::default(),
+            has_begun: false,
         }
     }
 
@@ -103,26 +113,118 @@ impl OpenwireFrontend {
         Box::new(self)
     }
 
-    /// Runs `work` with the coordinator and all connections.
+    /// Runs `work` with the state of a virtual host. Before and after, `cx` has the names of the default one.
     #[inline]
     fn scoped<T>(
         &mut self,
+        namespace: NamespaceId,
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut CoordinatorScope<'_, '_>) -> T,
     ) -> T {
-        work(&mut CoordinatorScope {
+        let (default, names) = (cx.names, cx.topology.scope(namespace));
+        cx.names = names;
+        let done = work(&mut CoordinatorScope {
             cx,
             shared: &mut self.shared,
-            jms: &mut self.jms.state(),
+            vhost: self.vhosts.enter(namespace, default.namespace()),
+            jms: &mut self.jms.state(names),
             others: &mut self.shell,
-        })
+        });
+        cx.names = default;
+        done
     }
 
-    /// Does nothing unless the session belongs to a bridge.
-    fn link_ended(&mut self, session: SessionId, cx: &mut Context<'_>) {
+    /// A connection or an attempt to dial has ended.
+    fn ended(&mut self, session: SessionId, namespace: Option<NamespaceId>, cx: &mut Context<'_>) {
         self.shared.cluster_clients.remove_peer(session);
-        if let Some(line) = self.shared.networks.ended(session, cx) {
-            self.jms.state().log(line);
+        let Some(namespace) = self.vhosts.dialled.remove(&session).or(namespace) else {
+            return;
+        };
+        self.scoped(namespace, cx, |scope| {
+            scope.vhost.sessions.remove(&session);
+            if let Some(reason) = scope.cx.connections.core().loss_reason(session) {
+                scope.vhost.networks.note_failure(session, reason);
+            }
+            if let Some(line) = scope.vhost.networks.ended(session, scope.cx) {
+                scope.jms.log(line);
+            }
+        });
+    }
+
+    /// Starts the default virtual host, and those with the bridge of a migration.
+    fn begin_lead(&mut self, cx: &mut Context<'_>) {
+        self.scoped(cx.names.namespace(), cx, |scope| {
+            scope.jms.begin_lead(scope.cx)
+        });
+        let topology = cx.topology;
+        for namespace in topology.namespaces() {
+            self.follow_migration(namespace.id, cx);
+        }
+    }
+
+    fn follow_migration(&mut self, namespace: NamespaceId, cx: &mut Context<'_>) {
+        if NetworkDefinition::find(cx.topology.scope(namespace)).is_some() {
+            self.scoped(namespace, cx, |scope| {
+                scope.vhost.networks.parameters_changed()
+            });
+        }
+    }
+
+    fn check_links(&mut self, cx: &mut Context<'_>) {
+        let linked = self
+            .vhosts
+            .all
+            .iter()
+            .filter(|(_, it)| it.is_default || it.networks.has_links());
+        for namespace in Vec::from_iter(linked.map(|(namespace, _)| *namespace)) {
+            self.scoped(namespace, cx, |scope| {
+                scope.vhost.networks.parameters_changed()
+            });
+        }
+    }
+
+    /// Passes on a fact about a queue. Only one that is subject to destination policies gives its virtual host a state.
+    fn follow_queue(
+        &mut self,
+        id: QueueId,
+        spec: &QueueSpec,
+        fact: &TopologyFact,
+        cx: &mut Context<'_>,
+    ) {
+        let has_policy = spec.implicit || spec.name.starts_with(SUBSCRIPTION);
+        if !has_policy && self.jms.find(spec.namespace).is_none() {
+            return;
+        }
+        self.scoped(spec.namespace, cx, |scope| {
+            let advisory = scope.jms.follow_topology(fact, scope.cx);
+            scope.advise_all(advisory);
+            if matches!(fact, TopologyFact::QueueSet { .. }) && is_followed(spec) {
+                scope.bridges_follow(id, &spec.name);
+                for (session, key) in scope.vhost.followers.clone() {
+                    scope.with_other(session, |connection, scope| {
+                        connection.consumers.follow(key, id, &spec.name, scope);
+                    });
+                }
+            }
+        });
+    }
+
+    fn forget_queue(&mut self, id: QueueId, fact: &TopologyFact, cx: &mut Context<'_>) {
+        for vhost in self.vhosts.all.values_mut() {
+            vhost.enqueue_times.forget(id);
+            vhost.networks.forget_queue(id);
+        }
+        let mut own = None;
+        self.jms.for_each(|namespace, jms| {
+            if jms.knows_queue(id) {
+                own = Some(namespace);
+            }
+        });
+        if let Some(namespace) = own {
+            self.scoped(namespace, cx, |scope| {
+                let advisory = scope.jms.follow_topology(fact, scope.cx);
+                scope.advise_all(advisory);
+            });
         }
     }
 
@@ -140,26 +242,41 @@ impl OpenwireFrontend {
         cx: &mut Context<'_>,
         work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>) -> T,
     ) -> Option<T> {
-        self.scoped(cx, |scope| {
-            scope.with_other(session, |connection, scope| {
-                let done = work(connection, scope);
-                if (scope.wire.stomp.as_ref()).is_some_and(|it| it.has_ended_commits()) {
-                    connection.with_stomp(|stomp, conn| stomp.end_commits(conn, scope));
-                }
-                done
-            })
-        })
+        let default = cx.names;
+        let done = self.shell.with_others(session, cx, |it, others, cx| {
+            let (connection, names) = (&mut it.connection, cx.names);
+            let scope = &mut OpenwireScope {
+                session,
+                client: &mut it.client,
+                wire: &mut it.wire,
+                cx,
+                shared: &mut self.shared,
+                vhost: self.vhosts.enter(names.namespace(), default.namespace()),
+                jms: &mut self.jms.state(names),
+                others,
+            };
+            let done = work(connection, scope);
+            if (scope.wire.stomp.as_ref()).is_some_and(|it| it.has_ended_commits()) {
+                connection.with_stomp(|stomp, conn| stomp.end_commits(conn, scope));
+            }
+            done
+        });
+        cx.names = default;
+        done
     }
 }
 
 impl FrontendHooks for OpenwireFrontend {
     fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
-        self.shared.networks.note_failure(session, &failure.reason);
-        self.link_ended(session, cx);
+        let namespace = self.vhosts.dialled.get(&session);
+        if let Some(vhost) = namespace.and_then(|it| self.vhosts.all.get_mut(it)) {
+            vhost.networks.note_failure(session, &failure.reason);
+        }
+        self.ended(session, None, cx);
     }
 
     fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
-        self.shared.networks.multicast_groups()
+        self.vhosts.network_settings.multicast_groups()
     }
 
     fn peers_discovered(
@@ -168,7 +285,12 @@ impl FrontendHooks for OpenwireFrontend {
         peers: &[Endpoint],
         cx: &mut Context<'_>,
     ) {
-        self.shared.networks.peers_discovered(group, peers, cx);
+        self.scoped(cx.names.namespace(), cx, |scope| {
+            scope
+                .vhost
+                .networks
+                .peers_discovered(group, peers, scope.cx);
+        });
     }
 
     fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
@@ -188,10 +310,6 @@ impl FrontendHooks for OpenwireFrontend {
 impl Service for OpenwireFrontend {
     const TABLES: &'static [FrontendTable<Self>] = tables::TABLES;
 
-    fn charge_tables(&mut self, topology: &Topology) {
-        self.jms.state().recovery_buffers.charge_to(topology);
-    }
-
     fn shell(&self) -> &Shell<impl Connection> {
         &self.shell
     }
@@ -201,13 +319,20 @@ impl Service for OpenwireFrontend {
     }
 
     fn accept(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let mut wire = ClientWire::new(&peer, self.shared.networks.dialled_peer(session));
+        let dialled = self.vhosts.dialled.get(&session).copied();
+        let vhost = dialled.and_then(|it| self.vhosts.all.get_mut(&it));
+        let network = vhost.and_then(|vhost| {
+            vhost.sessions.insert(session);
+            vhost.networks.dialled_peer(session)
+        });
+        let namespace = dialled.unwrap_or(cx.names.namespace());
+        let mut wire = ClientWire::new(&peer, network);
         let token_bytes = cx.access.token_bytes_max();
         wire.codec.expect_token(token_bytes);
         let stomp =
             (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new(token_bytes)));
         let served = ServedConnection {
-            client: OpenwireClientInfo::new(session, peer),
+            client: OpenwireClientInfo::new(session, peer, namespace),
             wire,
             connection: OpenwireConnection {
                 stomp,
@@ -237,18 +362,26 @@ impl Service for OpenwireFrontend {
                 token,
                 result,
             } => {
-                let listeners = |topic: &_| listeners(&self.shell, topic);
-                let (woken, advisories) = self.jms.state().answered(token, result, listeners, cx);
-                self.scoped(cx, |scope| scope.advise_all(advisories));
+                let woken = self.scoped(namespace_of_answer(token, &result), cx, |scope| {
+                    let listeners =
+                        |topic: &_| listeners(scope.vhost.connections(scope.others), topic);
+                    let (woken, advisories) =
+                        scope.jms.answered(token, result, listeners, scope.cx);
+                    scope.advise_all(advisories);
+                    woken
+                });
                 for session in woken {
                     if Protocol::of(session) == Some(Protocol::Amqp10) {
-                        self.jms.state().woken.insert(session);
+                        self.jms.woken().insert(session);
                     }
                     self.with(session, cx, OpenwireConnection::wake_blocked);
                 }
             }
             Event::Removed { removed, .. } => {
-                self.scoped(cx, |scope| scope.advise_removed(&removed))
+                let queue = cx.topology.queue_by_id(removed.queue);
+                if let Some(namespace) = queue.map(|it| it.spec.namespace) {
+                    self.scoped(namespace, cx, |scope| scope.advise_removed(&removed));
+                }
             }
             event => _ = self.with(session, cx, |it, scope| it.event(event, scope)),
         }
@@ -256,50 +389,45 @@ impl Service for OpenwireFrontend {
 
     fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
         let is_closed = matches!(signal, Signal::Closed);
-        self.with(session, cx, |it, scope| it.signal(signal, scope));
+        let namespace = self.with(session, cx, |it, scope| {
+            it.signal(signal, scope);
+            scope.client.namespace
+        });
         if is_closed {
-            if let Some(reason) = cx.connections.core().loss_reason(session) {
-                self.shared.networks.note_failure(session, reason);
-            }
-            self.link_ended(session, cx);
+            self.ended(session, namespace, cx);
         }
     }
 
     fn on_topology(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        let advisory = self.jms.state().follow_topology(fact, cx);
-        self.scoped(cx, |scope| scope.advise_all(advisory));
-
+        let topology = cx.topology;
         match fact {
-            TopologyFact::QueueSet { id, spec } => {
-                let is_ours = spec.namespace == cx.names.namespace();
-                if !is_ours || !is_followed(spec) {
-                    return;
-                }
-
-                self.scoped(cx, |scope| scope.bridges_follow(*id, &spec.name));
-                for (session, key) in self.shared.followers.clone() {
-                    self.with(session, cx, |connection, scope| {
-                        connection.consumers.follow(key, *id, &spec.name, scope);
-                    });
+            TopologyFact::QueueSet { id, spec } => self.follow_queue(*id, spec, fact, cx),
+            TopologyFact::Bound { binding, .. } => {
+                if let BindingTarget::Queue(id) = binding.target
+                    && let Some(queue) = topology.queue_by_id(id)
+                {
+                    self.follow_queue(id, &queue.spec, fact, cx);
                 }
             }
-            TopologyFact::QueueRemoved { id } => {
-                self.shared.enqueue_times.forget(*id);
-                self.shared.networks.forget_queue(*id);
+            TopologyFact::QueueRemoved { id } => self.forget_queue(*id, fact, cx),
+            TopologyFact::ComponentParameterSet { namespace, .. } => {
+                self.follow_migration(*namespace, cx);
+                self.check_links(cx);
             }
-            TopologyFact::ComponentParameterSet { .. }
-            | TopologyFact::ComponentParameterRemoved { .. }
+            TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::UserSet(_)
             | TopologyFact::UserRemoved { .. }
-            | TopologyFact::ParameterRemoved { .. } => self.shared.networks.parameters_changed(),
+            | TopologyFact::ParameterRemoved { .. } => self.check_links(cx),
+            // The end of the batch drops its state.
+            TopologyFact::NamespaceClosed { id } => {
+                self.scoped(*id, cx, |scope| scope.vhost.networks.parameters_changed());
+            }
             TopologyFact::AddressSet { .. }
             | TopologyFact::AddressRemoved { .. }
-            | TopologyFact::Bound { .. }
             | TopologyFact::Unbound { .. }
             | TopologyFact::GroupSet { .. }
             | TopologyFact::GroupRemoved { .. }
             | TopologyFact::NamespaceSet { .. }
-            | TopologyFact::NamespaceClosed { .. }
             | TopologyFact::NamespaceRemoved { .. }
             | TopologyFact::PolicySet(_)
             | TopologyFact::PolicyRemoved { .. }
@@ -313,32 +441,54 @@ impl Service for OpenwireFrontend {
     }
 
     fn next_tick(&self, clocks: Clocks) -> Option<Millis> {
-        let all = [
-            self.jms.state().deadline(),
-            self.shared.networks.deadline(clocks),
-        ];
-        all.into_iter().flatten().min()
+        if self.has_begun {
+            self.vhosts.deadline(&self.jms, clocks)
+        } else {
+            Some(Millis(0))
+        }
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
-        self.shared.networks.tick(cx);
-        self.scoped(cx, |scope| scope.sweep_networks());
-        let advisories = self.jms.state().tick(cx);
-        self.scoped(cx, |scope| scope.advise_all(advisories));
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.begin_lead(cx);
+        }
+        for namespace in self.vhosts.take_due(&self.jms, cx) {
+            let bridges = self.scoped(namespace, cx, |scope| {
+                scope.vhost.networks.tick(scope.cx);
+                scope.sweep_networks();
+                let advisories = scope.jms.tick(scope.cx);
+                scope.advise_all(advisories);
+                scope.vhost.networks.bridge_sessions()
+            });
+            let unopened = bridges
+                .into_iter()
+                .filter(|it| self.shell.get(*it).is_none());
+            self.vhosts
+                .dialled
+                .extend(unopened.map(|session| (session, namespace)));
+        }
     }
 
     fn before_batch_end(&mut self, cx: &mut Context<'_>) {
-        if !self.jms.state().notices.is_empty() {
-            self.scoped(cx, |scope| scope.take_notices());
+        let mut index = 0;
+        while let Some(namespace) = self.jms.used(index) {
+            if self
+                .jms
+                .find(namespace)
+                .is_some_and(|it| !it.notices.is_empty())
+            {
+                self.scoped(namespace, cx, |scope| scope.take_notices());
+            }
+            index += 1;
         }
     }
 
     fn after_batch_end(&mut self, cx: &mut Context<'_>) {
         self.update_cluster_clients(cx);
-        self.jms.state().finish(cx);
+        self.vhosts.settle(&self.jms, cx);
     }
 
     fn drain_log(&mut self, lines: &mut Vec<String>) {
-        lines.append(&mut self.jms.state().take_log_lines());
+        lines.append(&mut self.vhosts.log_lines);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{AddressId, QueueId, SessionId};
+use broker::id::{AddressId, NamespaceId, QueueId, SessionId};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{OperatedActivemq, OperatedFrontend};
@@ -45,21 +45,25 @@ impl OperatedFrontend for OpenwireFrontend {
         order: LinkOrder,
         cx: &mut Context<'_>,
     ) -> OrderOutcome {
-        self.shared.networks.order(link, order, cx)
+        self.scoped(link.namespace, cx, |scope| {
+            scope.vhost.networks.order(link, order, scope.cx)
+        })
     }
 }
 
 impl OperatedActivemq for OpenwireFrontend {
-    fn activemq_report(&self) -> ActivemqReport {
-        let jms = self.jms.state();
-        let (settings, usage) = (&jms.settings, &jms.system_usage);
+    fn activemq_report(&self, namespace: NamespaceId) -> ActivemqReport {
+        let (settings, vhost) = (&self.jms.settings, self.vhosts.all.get(&namespace));
+        let usage = |store| self.jms.find(namespace)?.system_usage.report(store);
         ActivemqReport {
             broker_name: self.shared.settings.broker_name.clone(),
             authorization: settings.authorization.clone(),
             memory_bytes_max: settings.system_limits.memory,
-            store: usage.report(SystemStore::Persistent),
-            temp: usage.report(SystemStore::Temporary),
-            forwarded: self.shared.networks.forwarded.clone(),
+            store: usage(SystemStore::Persistent),
+            temp: usage(SystemStore::Temporary),
+            forwarded: vhost
+                .map(|it| it.networks.forwarded.clone())
+                .unwrap_or_default(),
         }
     }
 
@@ -67,8 +71,19 @@ impl OperatedActivemq for OpenwireFrontend {
         self.demand_for(queues)
     }
 
-    fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport> {
-        let jms = self.jms.state();
-        jms.topics.reports(last).take(count_max).collect()
+    fn jms_namespaces(&self) -> Vec<NamespaceId> {
+        self.vhosts.all.keys().copied().collect()
+    }
+
+    fn topic_reports(
+        &self,
+        namespace: NamespaceId,
+        last: Option<&str>,
+        count_max: usize,
+    ) -> Vec<TopicReport> {
+        let jms = self.jms.find(namespace);
+        jms.map_or_else(Vec::new, |jms| {
+            jms.topics.reports(last).take(count_max).collect()
+        })
     }
 }

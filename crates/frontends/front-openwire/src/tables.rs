@@ -15,7 +15,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "jms-consumers",
         unit: "consumers",
-        usage: |frontend, _| frontend.jms.state().consumer_shares.consumers.usage(),
+        usage: |frontend, _| frontend.jms.consumer_shares.consumers.usage(),
         release: TableRelease::Free {
             effect: "closes the user's OpenWire and STOMP connections that have consumers, and its bridges; their \
                      temporary queues are lost",
@@ -25,7 +25,7 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "wildcard-queues",
         unit: "pairs of consumer and queue",
-        usage: |frontend, _| frontend.jms.state().consumer_shares.wildcard_queues.usage(),
+        usage: |frontend, _| frontend.jms.consumer_shares.wildcard_queues.usage(),
         release: TableRelease::Free {
             effect: "closes the user's connections that have wildcard or composite consumers, and its bridges; \
                      their temporary queues are lost",
@@ -55,12 +55,12 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "topic-names",
         unit: "announced topics",
-        usage: |frontend, _| frontend.jms.state().topics.usage(),
+        usage: |it, topology| it.jms.usage(topology, |jms| jms.topics.usage()),
         release: TableRelease::Free {
             effect: "forgets the names and counters of the JMS topics that the user has used first; their \
                      subscriptions and messages stay",
             free: |frontend, user, _| {
-                frontend.jms.state().topics.forget_user(user);
+                frontend.jms.for_each(|_, jms| jms.topics.forget_user(user));
                 Vec::new()
             },
         },
@@ -68,11 +68,13 @@ pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
     SharedTable {
         name: "recovery-buffers",
         unit: "bytes",
-        usage: |frontend, _| frontend.jms.state().recovery_buffers.usage(),
+        usage: |it, topology| it.jms.usage(topology, |jms| jms.recovery_buffers.usage()),
         release: TableRelease::Free {
             effect: "drops the messages that recovery policies keep for the topics to which the user has sent",
             free: |frontend, user, _| {
-                frontend.jms.state().recovery_buffers.drop_sent_by(user);
+                frontend
+                    .jms
+                    .for_each(|_, jms| jms.recovery_buffers.drop_sent_by(user));
                 Vec::new()
             },
         },
@@ -99,7 +101,9 @@ impl OpenwireFrontend {
         user: &str,
         cx: &mut Context<'_>,
     ) -> Vec<Command> {
-        let owners = self.jms.state().temporaries.owners(kind, user);
+        let mut owners = Vec::new();
+        self.jms
+            .for_each(|_, jms| owners.extend(jms.temporaries.owners(kind, user)));
         for session in owners {
             self.close_all(&[session], CloseReason::TableFreed, cx);
             // An owner may be a client of another front end.
@@ -110,6 +114,7 @@ impl OpenwireFrontend {
     }
 
     fn temporaries(&self, kind: DestinationKind, topology: &Topology) -> TableUsage {
-        self.jms.state().temporaries.usage(kind, topology)
+        self.jms
+            .usage(topology, |jms| jms.temporaries.usage(kind, topology))
     }
 }

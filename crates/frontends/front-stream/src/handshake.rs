@@ -331,8 +331,9 @@ impl StreamConnection {
     /// An error is for the operator's log. The client learns no names and no limits.
     fn enter_vhost(&mut self, vhost: &str, scope: &mut StreamScope<'_, '_>) -> Result<(), String> {
         let cx = &mut *scope.cx;
-        let namespace = cx.topology.namespace(vhost).ok_or("it does not exist")?;
         let user = self.rights.user().ok_or("the client is not logged in")?;
+        let vhost = user.named_or_chosen(cx.topology, vhost);
+        let namespace = cx.topology.namespace(vhost).ok_or("it does not exist")?;
         cx.enter_namespace(self.session, user, namespace)
             .map_err(|refusal| match refusal {
                 EntryRefusal::NoPermission => "the user has no permission",

@@ -13,12 +13,14 @@ impl StreamConnection {
     #[cold]
     pub fn open_must_wait(&self, vhost: &str, scope: &mut StreamScope<'_, '_>) -> bool {
         let (cx, session) = (&mut *scope.cx, self.session);
-        let namespace = cx.topology.namespace(vhost);
         let user = self
             .rights
             .user()
             .filter(|_| self.phase == StreamPhase::Tuning);
         user.is_some_and(|user| {
+            let namespace = cx
+                .topology
+                .namespace(user.named_or_chosen(cx.topology, vhost));
             cx.must_wait_to_enter(session, user, namespace, None)
                 || cx.must_wait_for_predecessors(session, user, namespace, LoginNeeds::Names(None))
         })

@@ -146,13 +146,21 @@ pub trait OperatedRabbitmq {
 
 /// What operators ask of the OpenWire front end alone.
 pub trait OperatedActivemq {
-    fn activemq_report(&self) -> ActivemqReport;
+    fn activemq_report(&self, namespace: NamespaceId) -> ActivemqReport;
 
     /// The network bridges that consume these queues.
     fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport>;
 
+    /// The virtual hosts that JMS clients have used in this lead.
+    fn jms_namespaces(&self) -> Vec<NamespaceId>;
+
     /// At most `count_max` topics that exist only in this front end, sorted by name, after `last`.
-    fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport>;
+    fn topic_reports(
+        &self,
+        namespace: NamespaceId,
+        last: Option<&str>,
+        count_max: usize,
+    ) -> Vec<TopicReport>;
 }
 
 /// What operators ask of the RocketMQ front end alone.

@@ -8,6 +8,8 @@ use declarations::activemq::error::OpenwireError;
 
 use crate::limits::{ATTACHMENTS_MAX, USER_CONSUMERS_MAX, WILDCARD_QUEUES_MAX};
 
+/// Clones share the tables.
+#[derive(Clone)]
 pub struct ConsumerShares {
     /// With the queues that bridges consume by name.
     pub consumers: ClaimedShares,

@@ -1,15 +1,15 @@
 //! What is done without a client, in a session of its own. The host front end calls these methods.
 //!
-//! When a lead begins, it creates the configured destinations, and gives the existing queues the options of their
-//! policies. Later it does that for the queues that the broker creates, such as those for dead letters. While
-//! policies need it, a periodic sweep looks for idle destinations and old messages.
+//! When a lead begins, it creates the configured destinations. At the first use of a virtual host, it gives the existing
+//! queues the options of their policies. Later it does that for the queues that the broker creates, such as those for
+//! dead letters. While policies need it, a periodic sweep looks for idle destinations and old messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::command_batch::Command as Ask;
 use broker::event::CommandAnswer;
-use broker::id::{Millis, QueueId, SessionId, Token};
+use broker::id::{Millis, NamespaceId, QueueId, SessionId, Token};
 use broker::refusal::Refusal;
 use broker::topology::{BindingTarget, QueueSpec, TopologyChange, TopologyFact};
 use declarations::activemq::destination::DestinationName;
@@ -32,6 +32,8 @@ const SWEEP_MS_MIN: u64 = 250;
 const SWEEP_MS_MAX: u64 = 30_000;
 /// Refusals that one lead writes to the operator's log.
 const REFUSALS_MAX: usize = 8;
+/// The place of the namespace in a token.
+const NAMESPACE_SHIFT: u32 = 35;
 
 #[derive(Default)]
 pub(crate) struct Housekeeping {
@@ -51,34 +53,37 @@ pub(crate) enum HousekeepingToken {
     Nothing,
     Changed,
     /// The sends before the measurement with this number are stored.
-    Synced(u64),
+    Synced(u32),
     /// The status of one subscription of a measured topic.
-    Pending(u64),
-    Measured(u64),
+    Pending(u32),
+    Measured(u32),
     /// A step of the measurement of all queues.
-    System(u64),
+    System(u32),
 }
 
 impl HousekeepingToken {
-    pub fn token(self) -> Token {
-        Token(match self {
-            HousekeepingToken::Nothing => 0,
-            HousekeepingToken::Changed => 1,
-            HousekeepingToken::Synced(number) => number << 3 | 2,
-            HousekeepingToken::Pending(number) => number << 3 | 3,
-            HousekeepingToken::Measured(number) => number << 3 | 4,
-            HousekeepingToken::System(number) => number << 3 | 5,
-        })
+    /// From the lowest bits on: the kind, the number, and the namespace of `cx`.
+    pub fn token(self, cx: &Context<'_>) -> Token {
+        let (kind, number) = match self {
+            HousekeepingToken::Nothing => (0, 0),
+            HousekeepingToken::Changed => (1, 0),
+            HousekeepingToken::Synced(number) => (2, number),
+            HousekeepingToken::Pending(number) => (3, number),
+            HousekeepingToken::Measured(number) => (4, number),
+            HousekeepingToken::System(number) => (5, number),
+        };
+        Token(cx.names.namespace().0 << NAMESPACE_SHIFT | u64::from(number) << 3 | kind)
     }
 
     fn of(token: Token) -> HousekeepingToken {
+        let number = (token.0 >> 3) as u32;
         match token.0 & 7 {
             0 => HousekeepingToken::Nothing,
             1 => HousekeepingToken::Changed,
-            2 => HousekeepingToken::Synced(token.0 >> 3),
-            3 => HousekeepingToken::Pending(token.0 >> 3),
-            4 => HousekeepingToken::Measured(token.0 >> 3),
-            _ => HousekeepingToken::System(token.0 >> 3),
+            2 => HousekeepingToken::Synced(number),
+            3 => HousekeepingToken::Pending(number),
+            4 => HousekeepingToken::Measured(number),
+            _ => HousekeepingToken::System(number),
         }
     }
 }
@@ -98,6 +103,14 @@ impl Housekeeping {
     }
 }
 
+/// The virtual host whose state must get an answer to the housekeeping session.
+pub fn namespace_of_answer(token: Token, result: &Result<CommandAnswer, Refusal>) -> NamespaceId {
+    match result {
+        Ok(CommandAnswer::Occurred(job)) => job.namespace,
+        _ => NamespaceId(token.0 >> NAMESPACE_SHIFT),
+    }
+}
+
 /// Gives a command in the housekeeping session.
 pub(crate) fn ask(command: Ask, cx: &mut Context<'_>) {
     let command = Exception::Housekeeping.permit(command);
@@ -105,7 +118,7 @@ pub(crate) fn ask(command: Ask, cx: &mut Context<'_>) {
 }
 
 fn change(change: TopologyChange, cx: &mut Context<'_>) {
-    ask(cx.change(change)(HousekeepingToken::Changed.token()), cx);
+    ask(cx.change(change)(HousekeepingToken::Changed.token(cx)), cx);
 }
 
 impl JmsState {
@@ -135,19 +148,24 @@ impl JmsState {
     /// Must be called at the end of each batch.
     #[inline]
     pub fn finish(&mut self, cx: &mut Context<'_>) {
-        if let Some(is_watched) = self.watchers.take_removals_change() {
-            ask(
-                Ask::WatchRemovals(is_watched.then(|| cx.names.namespace())),
-                cx,
-            );
+        if let Some(is_on) = self.watchers.take_removals_change() {
+            let namespace = cx.names.namespace();
+            ask(Ask::WatchRemovals { namespace, is_on }, cx);
         }
+    }
+
+    /// In place of [`JmsState::finish`], before the state is dropped.
+    pub fn end(&self, cx: &mut Context<'_>) {
+        let (namespace, is_on) = (cx.names.namespace(), false);
+        ask(Ask::WatchRemovals { namespace, is_on }, cx);
     }
 
     /// Does what is due. Returns the advisories to send.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Vec<Advisory> {
         if !std::mem::replace(&mut self.housekeeping.has_begun, true) {
-            self.create_configured(cx);
-            self.watch_jobs(cx);
+            for name in KnownTopics::subscribed(cx.names) {
+                self.topics.add(&name, &Arc::default());
+            }
             self.housekeeping.unchecked = cx.names.queues().map(|queue| queue.id).collect();
         }
         let unchecked = &mut self.housekeeping.unchecked;
@@ -172,22 +190,19 @@ impl JmsState {
         advisories
     }
 
-    fn create_configured(&mut self, cx: &mut Context<'_>) {
+    /// Must be called when a lead begins, for the default virtual host of JMS clients.
+    pub fn begin_lead(&mut self, cx: &mut Context<'_>) {
         for name in &self.settings.queues {
             if cx.names.queue(name).is_none() {
                 let spec = self.settings.policies.implicit_queue(name);
                 change(TopologyChange::DeclareQueue(spec), cx);
             }
         }
-        self.topics.limits_met = cx.topology.limits_met().clone();
-        self.recovery_buffers.limits_met = cx.topology.limits_met().clone();
         let nobody = Arc::default();
         for name in &self.settings.topics {
             self.topics.add(name, &nobody);
         }
-        for name in KnownTopics::subscribed(cx.names) {
-            self.topics.add(&name, &nobody);
-        }
+        self.watch_jobs(cx);
     }
 
     fn apply_policy(&self, id: QueueId, cx: &mut Context<'_>) {
@@ -205,7 +220,12 @@ impl JmsState {
         }
     }
 
-    /// Must be called for each change of the topology. Returns the advisory to send.
+    /// Whether the removal of a queue concerns this state.
+    pub fn knows_queue(&self, id: QueueId) -> bool {
+        self.watchers.knows_queue(id) || self.recovery_buffers.knows_queue(id)
+    }
+
+    /// Must be called for each change of this virtual host's queues and their bindings. Returns the advisory to send.
     pub fn follow_topology(
         &mut self,
         fact: &TopologyFact,
@@ -213,7 +233,6 @@ impl JmsState {
     ) -> Option<Advisory> {
         if let TopologyFact::QueueSet { id, spec } = fact
             && spec.implicit
-            && spec.namespace == cx.names.namespace()
         {
             self.apply_policy(*id, cx);
         }
@@ -221,7 +240,6 @@ impl JmsState {
         if let TopologyFact::Bound { binding, .. } = fact
             && let BindingTarget::Queue(id) = binding.target
             && let Some(queue) = cx.topology.queue_by_id(id)
-            && queue.spec.namespace == cx.names.namespace()
             && queue.spec.name.starts_with(SUBSCRIPTION)
             && !binding.arguments.is_empty()
             && queue.spec.options == queue_options(&queue.spec.name)
@@ -233,9 +251,7 @@ impl JmsState {
         }
         let queue = |name: &str| DestinationName::new(DestinationKind::Queue, name);
         match fact {
-            TopologyFact::QueueSet { id, spec }
-                if spec.namespace == cx.names.namespace() && is_followed(spec) =>
-            {
+            TopologyFact::QueueSet { id, spec } if is_followed(spec) => {
                 let is_new = self.watchers.add_queue(*id, &spec.name);
                 is_new.then(|| Advisory::of_added(queue(&spec.name)))
             }
@@ -255,7 +271,7 @@ impl JmsState {
         });
         let names = cx.names;
         for queue in kept.filter_map(|place| names.queue(&place.name)) {
-            let (token, queue) = (HousekeepingToken::Nothing.token(), queue.id);
+            let (token, queue) = (HousekeepingToken::Nothing.token(cx), queue.id);
             ask(Ask::Status { token, queue }, cx);
         }
     }

@@ -23,8 +23,7 @@ impl JmsState {
         ask(Command::GuardJobs(guard), cx);
         if self.policy_steps.publishing {
             let watch = Command::WatchJobs {
-                token: HousekeepingToken::Nothing.token(),
-                namespace: cx.names.namespace(),
+                token: HousekeepingToken::Nothing.token(cx),
             };
             ask(watch, cx);
         }

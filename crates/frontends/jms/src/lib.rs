@@ -7,12 +7,13 @@
 //!
 //! # Ownership
 //!
-//! A lead has one [`JmsState`]. It is created with the front ends, and each of them that serves JMS clients gets a
-//! [`SharedJms`]. The event loop calls one front end at a time, so a front end borrows the state for a whole call. A
-//! panic ends the lead and drops the state, which is therefore never seen half changed.
+//! A lead has one [`JmsState`] for each virtual host that JMS clients use. Each front end that serves them gets a
+//! [`SharedJms`]. The event loop calls one front end at a time, so a front end borrows a state for a whole call. A
+//! panic ends the lead and drops the states, which are therefore never seen half changed.
 //!
 //! One front end is the *host*, that of [`HOUSEKEEPING_SESSION`]. It alone calls the methods in `housekeeping`: it
-//! passes on the time, the changes of the topology and that session's events.
+//! passes on the time, the changes of the topology and that session's events. It also drops the state of a deleted
+//! virtual host.
 //!
 //! # Invariants
 //!
@@ -43,6 +44,7 @@ mod rights;
 mod scheduled_job;
 mod selection;
 mod settings;
+mod shared;
 mod state;
 pub mod statistics;
 mod stomp_queues;
@@ -61,7 +63,7 @@ pub use client_notice::{ClientNotice, ForeignDelivery, ForeignWatcher};
 pub use composite_routes::{CompositeRecord, CompositeRoutes, RoutedPart};
 pub use flow_control::system_usage::{SystemLimits, SystemStore};
 pub use flow_control::{SpaceRequest, SpaceVerdict};
-pub use housekeeping::HOUSEKEEPING_SESSION;
+pub use housekeeping::{HOUSEKEEPING_SESSION, namespace_of_answer};
 pub use job_request::{JobRequest, is_management};
 pub use limits::{
     ATTACHMENTS_MAX, CONSUMED_ADVISORY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX,
@@ -80,7 +82,8 @@ pub use selection::{
     ConsumerSources, apply_options, consumer_filter, queues_matching, single_active,
 };
 pub use settings::{ActivemqPlugins, ActivemqSettings, SchedulerSettings};
-pub use state::{JmsState, SharedJms};
+pub use shared::SharedJms;
+pub use state::JmsState;
 pub use stomp_queues::{STOMP_SUBSCRIPTION, stomp_subscription_queue};
 pub use subscription::{ConsumerKey, SubscriptionStep, TopicSubscription};
 pub use temporaries::{check_own_temporary, temporary_owner};

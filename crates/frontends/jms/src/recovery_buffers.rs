@@ -21,8 +21,7 @@ use crate::policy::{DestinationPolicies, RecoveryPolicy};
 
 #[derive(Default)]
 pub struct RecoveryBuffers {
-    /// That of the server, once the lead has begun.
-    pub(crate) limits_met: LimitsMet,
+    limits_met: LimitsMet,
     topics: BTreeMap<Arc<str>, RecoveryBuffer>,
     /// The number of the last message that was kept.
     serial: u64,
@@ -77,7 +76,8 @@ impl RecoveryBuffer {
 
 impl RecoveryBuffers {
     /// The buffers count in the account of memory from now on.
-    pub fn charge_to(&mut self, topology: &Topology) {
+    pub(crate) fn charge_to(&mut self, topology: &Topology) {
+        self.limits_met = topology.limits_met().clone();
         self.shares.charge_to(topology, 1);
     }
 
@@ -172,6 +172,10 @@ impl RecoveryBuffers {
         {
             self.bound_at.insert(id, self.serial);
         }
+    }
+
+    pub(crate) fn knows_queue(&self, queue: QueueId) -> bool {
+        self.bound_at.contains_key(&queue)
     }
 
     /// The last message that the subscription with this queue has missed. Only the first call has a result.

@@ -1,10 +1,8 @@
-//! The state of a lead, and the handle by which front ends share it.
+//! The state of one virtual host.
 
-use std::cell::{RefCell, RefMut};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use broker::id::SessionId;
+use broker::topology::Topology;
 
 use crate::advisory::watchers::Watchers;
 use crate::client_ids::ClientIds;
@@ -20,11 +18,8 @@ use crate::temporaries::TemporaryDestinations;
 use crate::topics::KnownTopics;
 use crate::usage_counts::UsageCounts;
 
-#[derive(Clone)]
-pub struct SharedJms(Rc<RefCell<JmsState>>);
-
 pub struct JmsState {
-    pub settings: ActivemqSettings,
+    pub settings: Rc<ActivemqSettings>,
     pub policy_steps: PolicySteps,
     pub client_ids: ClientIds,
     pub temporaries: TemporaryDestinations,
@@ -33,62 +28,44 @@ pub struct JmsState {
     /// Consumers and producers per destination.
     pub consumers: UsageCounts,
     pub producers: UsageCounts,
+    /// The same in all virtual hosts.
     pub consumer_shares: ConsumerShares,
     pub recovery_buffers: RecoveryBuffers,
     pub system_usage: SystemUsage,
     /// Those of the current batch.
     pub notices: Vec<ClientNotice>,
-    /// The AMQP 1.0 connections whose sends have waited for a measurement that has ended. Their front end takes them.
-    pub woken: BTreeSet<SessionId>,
     pub(crate) memory_usage: MemoryUsage,
     pub(crate) housekeeping: Housekeeping,
+    /// It is in the list of [`SharedJms::used`](crate::SharedJms::used).
+    pub(crate) is_used: bool,
 }
 
-impl SharedJms {
-    pub fn new(mut settings: ActivemqSettings) -> SharedJms {
-        if let Some(plugin) = &settings.plugins.redelivery {
-            plugin.keep_idle_queues(&mut settings.policies);
-        }
-        SharedJms(Rc::new(RefCell::new(JmsState {
-            policy_steps: PolicySteps::of(&settings),
+impl JmsState {
+    #[cold]
+    pub(crate) fn new(
+        settings: &Rc<ActivemqSettings>,
+        consumer_shares: &ConsumerShares,
+        topology: &Topology,
+    ) -> Box<JmsState> {
+        let mut state = Box::new(JmsState {
+            policy_steps: PolicySteps::of(settings),
             system_usage: SystemUsage::new(settings.system_limits),
             housekeeping: Housekeeping::new(&settings.policies),
-            settings,
+            settings: Rc::clone(settings),
             client_ids: ClientIds::default(),
             temporaries: TemporaryDestinations::default(),
             topics: KnownTopics::default(),
             watchers: Watchers::default(),
             consumers: UsageCounts::default(),
             producers: UsageCounts::default(),
-            consumer_shares: ConsumerShares::default(),
+            consumer_shares: consumer_shares.clone(),
             recovery_buffers: RecoveryBuffers::default(),
             notices: Vec::new(),
-            woken: BTreeSet::new(),
             memory_usage: MemoryUsage::default(),
-        })))
-    }
-
-    /// Leaves a notice for the host. Without another front end, nobody would take it.
-    ///
-    /// # Panics
-    /// The state is borrowed already.
-    pub fn notify(&self, notice: ClientNotice) {
-        if Rc::strong_count(&self.0) > 1 {
-            self.state().notices.push(notice);
-        }
-    }
-
-    /// # Panics
-    /// The state is borrowed already.
-    #[inline]
-    pub fn state(&self) -> RefMut<'_, JmsState> {
-        self.0.borrow_mut()
-    }
-}
-
-/// ActiveMQ's behaviour without a configuration.
-impl Default for SharedJms {
-    fn default() -> SharedJms {
-        SharedJms::new(ActivemqSettings::default())
+            is_used: false,
+        });
+        state.topics.limits_met = topology.limits_met().clone();
+        state.recovery_buffers.charge_to(topology);
+        state
     }
 }

@@ -29,7 +29,6 @@ use crate::state::JmsState;
 /// Topics that were used and not removed since.
 #[derive(Default)]
 pub struct KnownTopics {
-    /// That of the server, once the lead has begun.
     pub(crate) limits_met: LimitsMet,
     topics: BTreeMap<Box<str>, KnownTopic>,
     shares: UserShares,

@@ -18,13 +18,14 @@ pub fn missing_target(place: &DestinationName, cx: &Context<'_>) -> Option<Arc<s
     if !cx.topology.has_rules() {
         return None;
     }
-    let (_, missing) = cx.topology.missing_targets().next()?;
+    let missing = cx.topology.missing_targets().next();
+    let (_, missing) = missing.filter(|(namespace, _)| *namespace == cx.names.namespace())?;
     let source = match place.kind {
         DestinationKind::Queue => RulePlace::Queue(Arc::clone(&place.name)),
         DestinationKind::Topic => RulePlace::Topic(Arc::clone(&place.name)),
         DestinationKind::TempQueue | DestinationKind::TempTopic => return None,
     };
-    let is_forwarded = cx.topology.is_forwarded(&source);
+    let is_forwarded = cx.names.is_forwarded(&source);
     is_forwarded.then(|| Arc::clone(missing))
 }
 

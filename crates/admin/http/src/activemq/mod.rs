@@ -36,10 +36,12 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::any;
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
+use broker::topology::Topology;
 use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
 use control::queries;
 use gateway::access::ADMINISTRATOR;
 use gateway::frontend::Protocol;
+use server::mailbox::LoopEnded;
 use server::setup::users::is_built_in;
 use tokio::task::spawn_blocking;
 
@@ -83,7 +85,7 @@ struct ActivemqUser {
     login: ApiUser,
     peer: HttpPeer,
     memory: Arc<RequestMemory>,
-    /// The virtual host of OpenWire, if it is full.
+    /// The virtual host of the user, if it is full.
     full_vhost: Option<NamespaceId>,
     /// Why the user cannot send now: see [`lasting_block`].
     block: Option<(Limit, String)>,
@@ -195,8 +197,7 @@ impl ActivemqSite {
             let full_vhost = if topology.full_namespaces().is_empty() {
                 None
             } else {
-                let own = queries::namespace_of(&node.control.handle, Protocol::Openwire)?;
-                topology.is_full(own).then_some(own)
+                namespace_of(&login, &node, &topology)?.filter(|own| topology.is_full(*own))
             };
             let block = lasting_block(&topology, full_vhost, &login);
             let is_only_of_console =
@@ -227,6 +228,19 @@ impl ActivemqSite {
             refusal
         })
     }
+}
+
+/// The virtual host in which a user works, as over OpenWire. `None` if its home does not exist.
+fn namespace_of(
+    login: &ApiUser,
+    node: &ApiNode,
+    topology: &Topology,
+) -> Result<Option<NamespaceId>, LoopEnded> {
+    let default = queries::namespace_of(&node.control.handle, Protocol::Openwire)?;
+    let name = login
+        .identity
+        .choose_vhost(topology, topology.namespace_name(default));
+    Ok(topology.namespace(name).map(|it| it.id))
 }
 
 /// The decoded path after that of the service.

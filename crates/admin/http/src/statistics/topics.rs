@@ -7,7 +7,6 @@ use api::rabbitmq::RateDetails;
 use broker::id::NamespaceId;
 use control::lists::jms_topics;
 use control::queries;
-use gateway::frontend::Protocol;
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::rates::rounded;
@@ -22,11 +21,12 @@ fn key(namespace: NamespaceId, name: &str) -> u64 {
 
 impl Statistics {
     pub(super) fn sample_topics(&self, handle: &ControlHandle) -> Result<(), LoopEnded> {
-        let namespace = queries::namespace_of(handle, Protocol::Openwire)?;
-        let (topics, now) = (jms_topics(handle, namespace)?, Instant::now());
-        for topic in topics {
-            let key = key(namespace, &topic.name);
-            self.topics.record(key, now, [topic.published]);
+        let now = Instant::now();
+        for namespace in queries::jms_namespaces(handle)? {
+            for topic in jms_topics(handle, namespace)? {
+                let key = key(namespace, &topic.name);
+                self.topics.record(key, now, [topic.published]);
+            }
         }
         self.topics.forget_before(now);
         Ok(())

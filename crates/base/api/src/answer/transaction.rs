@@ -5,8 +5,11 @@ use serde::{Deserialize, Serialize};
 /// An XA transaction that is prepared, and waits for the decision of its transaction manager.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TransactionRow {
-    /// `format:global id:branch qualifier`, the last two in hexadecimal digits.
+    /// `format:global id:branch qualifier`, the last two in hexadecimal digits. Outside the default virtual host of
+    /// JMS clients, `@` and a number for the virtual host follow.
     pub xid: String,
+    #[serde(default)]
+    pub vhost: String,
     /// Who has prepared it.
     pub user: String,
     pub prepared_ms: u64,

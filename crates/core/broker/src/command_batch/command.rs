@@ -135,15 +135,17 @@ pub enum Command {
         queue: QueueId,
         has_demand: bool,
     },
-    /// From now on this session, and no other, gets [`Event::Removed`](crate::event::Event::Removed) for the queues
-    /// of this namespace. `None` ends that. Not answered.
-    WatchRemovals(Option<NamespaceId>),
+    /// While it is on, this session, and no other, gets [`Event::Removed`](crate::event::Event::Removed) for the
+    /// queues of this namespace. Not answered.
+    WatchRemovals {
+        namespace: NamespaceId,
+        is_on: bool,
+    },
     /// For the rest of the lead this session, and no other, is answered with
-    /// [`CommandAnswer::Occurred`](crate::event::CommandAnswer::Occurred) whenever a job of this namespace has sent its
+    /// [`CommandAnswer::Occurred`](crate::event::CommandAnswer::Occurred) whenever a job has sent its
     /// message. These answers are in the order of the log, like the changes of the topology.
     WatchJobs {
         token: Token,
-        namespace: NamespaceId,
     },
     /// For the rest of the lead, it decides what users may do with jobs. Not answered.
     GuardJobs(JobGuard),

@@ -73,8 +73,9 @@ impl Node {
             Measure { token, queue } => cx.answer(session, token, self.measure(queue).ok_or_else(no_queue)),
             AwaitDemand { token, queue, has_demand } =>
                 self.await_demand(queue, DemandWatch { session, token, has_demand }, cx),
-            WatchRemovals(namespace) => self.removal_watcher = namespace.map(|namespace| (session, namespace)),
-            WatchJobs { token, namespace } => self.job_watcher = Some((session, token, namespace)),
+            WatchRemovals { namespace, is_on: true } => _ = self.removal_watchers.insert(namespace, session),
+            WatchRemovals { namespace, is_on: false } => _ = self.removal_watchers.remove(&namespace),
+            WatchJobs { token } => self.job_watcher = Some((session, token)),
             GuardJobs(guard) => self.job_guard = Some(guard),
 
             // Consumers.

@@ -195,11 +195,11 @@ impl Node {
         }
         let (is_routed, expires) = (!targets.is_empty(), copy.envelope.expires);
         self.store_due(&copy.envelope, copy.native, targets, records);
-        if let Some((session, token, namespace)) = self.job_watcher
-            && namespace == record.envelope.namespace
+        if let Some((session, token)) = self.job_watcher
             && let Some(message) = rewritten
         {
             let occurrence = JobOccurrence {
+                namespace: record.envelope.namespace,
                 address: record.envelope.address.into(),
                 key: record.envelope.key.into(),
                 message,

@@ -225,9 +225,9 @@ pub struct Node {
     shards: PerShard<Shard>,
     pending_removals: PendingRemovals,
     /// The session that is told of the removals in a namespace.
-    removal_watcher: Option<(SessionId, NamespaceId)>,
-    /// The session that is told of the messages that the jobs of a namespace send.
-    job_watcher: Option<(SessionId, Token, NamespaceId)>,
+    removal_watchers: BTreeMap<NamespaceId, SessionId>,
+    /// The session that is told of the messages that jobs send.
+    job_watcher: Option<(SessionId, Token)>,
     /// Repeating jobs with a sender wait until the front end has set it.
     job_guard: Option<JobGuard>,
     temporary_targets: TemporaryTargets,
@@ -330,7 +330,7 @@ impl Node {
             created_queues: CreatedQueues::default(),
             shards,
             pending_removals: PendingRemovals::default(),
-            removal_watcher: None,
+            removal_watchers: BTreeMap::new(),
             job_watcher: None,
             job_guard: None,
             temporary_targets: TemporaryTargets::default(),

@@ -197,7 +197,7 @@ impl Node {
             Stream(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             Retained(command) => return Some((command.token()?, Err(Refusal::ReadOnly))),
             // Nobody awaits an answer, or the command follows one that was refused.
-            BeginTooLarge | Begin | Branch(_) | WatchRemovals(_) | WatchJobs { .. } | GuardJobs(_) | Credit { .. }
+            BeginTooLarge | Begin | Branch(_) | WatchRemovals { .. } | WatchJobs { .. } | GuardJobs(_) | Credit { .. }
             | Fetch { .. } | Drain { .. } | WatchActive { .. } | Settle { .. } | Dropped(_) | Redelivered { .. }
             | Worker(_) | Bookmark(_) | CountDrop(_) | Unrouted(_) | Pause | Resume | Dismiss | DismissAll => {}
         }

@@ -11,8 +11,11 @@ use crate::record::DeathReason;
 
 impl Node {
     fn watcher_of(&self, queue: QueueId) -> Option<SessionId> {
-        let (session, namespace) = self.removal_watcher?;
-        (self.visible.queue_by_id(queue)?.spec.namespace == namespace).then_some(session)
+        if self.removal_watchers.is_empty() {
+            return None;
+        }
+        let namespace = self.visible.queue_by_id(queue)?.spec.namespace;
+        self.removal_watchers.get(&namespace).copied()
     }
 
     /// Whether the removal is reported even if the message is dropped.

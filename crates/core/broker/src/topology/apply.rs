@@ -173,7 +173,12 @@ impl Topology {
             }
             TopologyFact::NamespaceSet { id, spec } => self.set_namespace(*id, spec),
             TopologyFact::NamespaceClosed { id } => self.close_namespace(*id),
-            TopologyFact::NamespaceRemoved { id } => self.remove_namespace(*id),
+            TopologyFact::NamespaceRemoved { id } => {
+                if let Some(rules) = &mut self.rules {
+                    rules.subscribers.remove_mut(id);
+                }
+                self.remove_namespace(*id);
+            }
             TopologyFact::PolicySet(spec) => {
                 let policy = Policy::new(spec.clone());
                 self.change_policies(spec.namespace, |policies| policies.insert(policy));

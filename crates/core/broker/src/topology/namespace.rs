@@ -112,7 +112,8 @@ impl Namespace {
         entry_after(&self.names.addresses, name)
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    /// False once it is deleted.
+    pub fn is_open(&self) -> bool {
         self.state == NamespaceState::Open
     }
 

@@ -79,10 +79,10 @@ impl QueueSearch<'_> {
                 self.forward(index, &RulePlace::Queue(Arc::clone(name)));
             }
         } else if let Some(index) = index {
-            if !self.forward_topic(index, key) {
+            if address.id == index.topics && !self.forward_topic(index, key) {
                 return false;
             }
-            if self.visit_subscribers(index, key) {
+            if self.visit_subscribers(index, address, key) {
                 return true;
             }
         }
@@ -118,10 +118,15 @@ impl QueueSearch<'_> {
         (self.accepts)(id)
     }
 
-    fn visit_subscribers(&mut self, index: &RuleIndex, topic: Option<&Arc<str>>) -> bool {
+    fn visit_subscribers(
+        &mut self,
+        index: &RuleIndex,
+        address: &Address,
+        topic: Option<&Arc<str>>,
+    ) -> bool {
         let topology = self.topology;
         let Some(topic) = topic else {
-            let queues = topology.scope(index.namespace).queues();
+            let queues = topology.scope(address.spec.namespace).queues();
             let mut subscribers = queues.filter(|it| topology.subscribes_by_name(&it.spec.name));
             return subscribers.any(|queue| self.visit_queue(queue.id));
         };
@@ -133,8 +138,9 @@ impl QueueSearch<'_> {
             }
         };
         let entered = &mut VisitedSet::default();
-        let subscribers = &index.subscribers;
-        subscribers.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+        if let Some(subscribers) = index.subscribers.get(&address.spec.namespace) {
+            subscribers.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+        }
         is_over
     }
 

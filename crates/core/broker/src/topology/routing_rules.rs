@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::pattern::{Pattern, first_word};
 use crate::filter::Predicate;
 
-/// The rules of one namespace.
+/// Forwards and the mirror are for one namespace. Subscriptions are a convention for names, and hold in all.
 #[derive(Clone, Debug)]
 pub struct RoutingRules {
     /// The name of the address that has the topics as keys.

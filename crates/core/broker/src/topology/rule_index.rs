@@ -10,7 +10,7 @@ use super::pattern::Pattern;
 use super::pattern_trie::PatternTrie;
 use super::routing_rules::{ForwardSources, RoutingRules, RulePlace, SubscriptionRule};
 use super::spec::{BindingSpec, BindingTarget, QueueSpec};
-use super::{Binding, Topology, change_inner};
+use super::{Binding, Topology, TopologyScope, change_inner};
 use crate::filter::Predicate;
 use crate::id::{AddressId, BindingId, ConsumerId, NamespaceId, QueueId};
 
@@ -24,7 +24,7 @@ pub(super) struct RuleIndex {
     pub topics: AddressId,
     pub sources: Arc<ForwardSources>,
     /// A binding for each queue and subscription rule that fits its name. The id has the number of the rule.
-    pub subscribers: PatternTrie,
+    pub subscribers: RedBlackTreeMapSync<NamespaceId, PatternTrie>,
     /// The consumers of the subscribers that need one.
     pub consumers: RedBlackTreeMapSync<QueueId, RedBlackTreeMapSync<ConsumerId, TakenMessages>>,
     targets: Arc<BTreeSet<Arc<str>>>,
@@ -73,31 +73,41 @@ impl RuleIndex {
 
     /// The queue is new.
     pub fn add_queue(&mut self, id: QueueId, spec: &QueueSpec) {
-        if spec.namespace != self.namespace {
-            return;
+        if spec.namespace == self.namespace {
+            self.missing.remove_mut(&spec.name);
         }
-        self.missing.remove_mut(&spec.name);
         for binding in self.bindings_of(id, spec) {
-            self.subscribers.insert(Arc::new(binding));
+            let known = self.subscribers.get(&spec.namespace);
+            let mut subscribers = known.cloned().unwrap_or_default();
+            subscribers.insert(Arc::new(binding));
+            self.subscribers.insert_mut(spec.namespace, subscribers);
         }
     }
 
     pub fn remove_queue(&mut self, id: QueueId, spec: &QueueSpec) {
-        if spec.namespace != self.namespace {
-            return;
-        }
-        if self.targets.contains(&spec.name) {
+        if spec.namespace == self.namespace && self.targets.contains(&spec.name) {
             self.missing.insert_mut(Arc::clone(&spec.name), ());
         }
         self.consumers.remove_mut(&id);
         for binding in self.bindings_of(id, spec) {
-            self.subscribers.remove(&binding.spec.key, binding.id);
+            if let Some(subscribers) = self.subscribers.get_mut(&spec.namespace) {
+                subscribers.remove(&binding.spec.key, binding.id);
+            }
         }
     }
 }
 
+impl TopologyScope<'_> {
+    /// Whether a rule forwards the messages of a place.
+    pub fn is_forwarded(self, place: &RulePlace) -> bool {
+        let rules = self.topology.rules.as_ref();
+        let rules = rules.filter(|rules| rules.namespace == self.namespace());
+        rules.is_some_and(|rules| rules.sources.matching(place).next().is_some())
+    }
+}
+
 impl Topology {
-    /// Replaces the rules. Reads each queue of the namespace once.
+    /// Replaces the rules. Reads each queue once.
     pub(crate) fn set_rules(&mut self, namespace: NamespaceId, rules: &Arc<RoutingRules>) {
         assert!(rules.subscription_rules().len() <= SubscriptionRule::COUNT_MAX);
         let topics = self.scope(namespace).address(rules.topics_address);
@@ -111,12 +121,12 @@ impl Topology {
             namespace,
             topics,
             sources: Arc::new(ForwardSources::of(&rules.forwards)),
-            subscribers: PatternTrie::default(),
+            subscribers: RedBlackTreeMapSync::new_sync(),
             consumers: RedBlackTreeMapSync::new_sync(),
             missing: targets.iter().map(|name| (name.clone(), ())).collect(),
             targets: Arc::new(targets),
         };
-        for queue in self.scope(namespace).queues() {
+        for queue in self.queues.values() {
             index.add_queue(queue.id, &queue.spec);
         }
         self.rules = Some(Box::new(index));
@@ -127,19 +137,13 @@ impl Topology {
         self.rules.is_some()
     }
 
-    /// Whether a rule forwards the messages of a place.
-    pub fn is_forwarded(&self, place: &RulePlace) -> bool {
-        let rules = self.rules.as_ref();
-        rules.is_some_and(|rules| rules.sources.matching(place).next().is_some())
-    }
-
     /// The queues to which rules forward, and that do not exist.
     pub fn missing_targets(&self) -> impl Iterator<Item = (NamespaceId, &Arc<str>)> {
         let rules = self.rules.iter().filter(|rules| !rules.missing.is_empty());
         rules.flat_map(|rules| rules.missing.keys().map(|name| (rules.namespace, name)))
     }
 
-    pub(crate) fn is_missing_target(&self, namespace: NamespaceId, name: &str) -> bool {
+    pub fn is_missing_target(&self, namespace: NamespaceId, name: &str) -> bool {
         let rules = self.rules.as_ref();
         rules.is_some_and(|rules| rules.namespace == namespace && rules.missing.contains_key(name))
     }
@@ -173,7 +177,7 @@ impl Topology {
         };
         let bindings = index.bindings_of(queue, &known.spec);
         let is_asked = bindings.iter().any(|it| index.rule_of(it).needs_consumer);
-        if is_asked && known.spec.namespace == index.namespace {
+        if is_asked {
             change_inner(&mut index.consumers, &queue, |consumers| match takes {
                 Some(takes) => consumers.insert_mut(consumer, takes),
                 None => _ = consumers.remove_mut(&consumer),

@@ -63,8 +63,11 @@ impl Route {
 impl RuleIndex {
     /// Whether the keys of this address are names of queues or topics.
     pub fn governs(&self, address: &Address) -> bool {
-        address.id == self.topics
-            || address.is_default() && address.spec.namespace == self.namespace
+        if address.spec.namespace == self.namespace {
+            address.id == self.topics || address.is_default()
+        } else {
+            self.rules.subscriptions.is_some() && *address.spec.name == *self.rules.topics_address
+        }
     }
 
     /// Whether the messages of this queue are mirrored and forwarded.
@@ -179,7 +182,8 @@ impl Topology {
         let name = Arc::<str>::from(topic);
         let order = topics.len();
         topics.insert(Arc::clone(&name), order);
-        let keeps = self.forward(index, &RulePlace::Topic(name), properties, out);
+        let keeps = address.id != index.topics
+            || self.forward(index, &RulePlace::Topic(name), properties, out);
         let mut rules = index.rules.subscription_rules().iter();
         if !keeps && !rules.any(|rule| rule.topics.matches(topic)) {
             return true;
@@ -189,7 +193,7 @@ impl Topology {
                 && !self.is_replaced(index, binding)
                 && out.follow(self, binding, properties)
         });
-        self.visit_subscribers(index, topic, properties, out) || is_bound
+        self.visit_subscribers(index, address, topic, properties, out) || is_bound
     }
 
     /// Whether it is an implicit binding, and the rules replace those. It stays, for a lead without such rules.
@@ -206,10 +210,14 @@ impl Topology {
     fn visit_subscribers(
         &self,
         index: &RuleIndex,
+        address: &Address,
         topic: &str,
         properties: &dyn Properties,
         out: &mut Route,
     ) -> bool {
+        let Some(subscribers) = index.subscribers.get(&address.spec.namespace) else {
+            return false;
+        };
         let before = out.queues.len();
         let mut visit = |set: &BindingSet| {
             let place = std::ptr::from_ref(set).addr();
@@ -234,7 +242,7 @@ impl Topology {
             }
         };
         let entered = &mut VisitedSet::default();
-        let steps = index.subscribers.visit(topic, entered, &mut visit);
+        let steps = subscribers.visit(topic, entered, &mut visit);
         out.steps += steps;
         out.queues.len() > before
     }

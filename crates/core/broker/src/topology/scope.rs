@@ -39,6 +39,10 @@ impl<'t> TopologyScope<'t> {
         self.topology
     }
 
+    pub fn queue_count(self) -> usize {
+        self.names().map_or(0, |names| names.queues.size())
+    }
+
     pub(super) fn names(self) -> Option<&'t Names> {
         let namespace = self.topology.namespaces.get(&self.namespace)?;
         namespace.is_open().then_some(&namespace.names)

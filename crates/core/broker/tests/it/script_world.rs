@@ -485,10 +485,10 @@ impl ScriptWorld {
             "search" => self.search(&words, session, line),
             "locate" => self.locate(&words, session, line),
             "watch-removals" => {
-                let namespace = (!words.has("off")).then_some(NamespaceId::DEFAULT);
+                let (namespace, is_on) = (NamespaceId::DEFAULT, !words.has("off"));
                 self.world
                     .commands
-                    .push(session, Command::WatchRemovals(namespace));
+                    .push(session, Command::WatchRemovals { namespace, is_on });
             }
             "hold" => self.world.commands.push(session, Command::Pause),
             "resume" => self.world.commands.push(session, Command::Resume),

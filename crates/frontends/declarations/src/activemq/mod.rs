@@ -1,5 +1,6 @@
 //! ActiveMQ's destinations and subscriptions, with their names and errors.
 
+pub mod branch;
 pub mod dead_letter;
 pub mod destination;
 pub mod error;

@@ -31,7 +31,7 @@ impl StompAdapter {
         conn: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> AdapterResult<Option<Box<ForeignWatcher>>> {
-        if !self.jms.is_announced || exchange != TOPICS || !key.starts_with(ADVISORY) {
+        if exchange != TOPICS || !key.starts_with(ADVISORY) {
             return Ok(None);
         }
         // An outside backend would have to be asked about each destination first.
@@ -50,7 +50,11 @@ impl StompAdapter {
             None => key.to_owned(),
         };
         let place = DestinationName::new(DestinationKind::Topic, &name);
-        let authorized = (scope.shared.jms.state()).authorize_consumer(&[place], &rights, scope.cx);
+        let authorized = (scope.shared.jms.state(scope.cx.names)).authorize_consumer(
+            &[place],
+            &rights,
+            scope.cx,
+        );
         authorized.map_err(|error| AdapterError::frame("access_refused", error.message))?;
 
         let (version, session) = (self.decoder.version, self.session_name.clone());

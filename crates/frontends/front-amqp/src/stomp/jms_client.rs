@@ -1,5 +1,5 @@
-//! A client in the virtual host of JMS clients counts as one of them: they get advisories about it, and it can manage
-//! the scheduler's jobs.
+//! A client counts as one of the JMS clients of its virtual host: they get advisories about it, and it can manage the
+//! scheduler's jobs.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ const SESSION: i64 = -1;
 pub(super) struct JmsIdentity {
     /// The id of the connection; empty before the login.
     pub id: String,
-    /// The client is in the virtual host of JMS clients.
-    pub is_announced: bool,
+    /// From the login until the connection ends.
+    is_announced: bool,
     /// It has subscribed with `activemq.noLocal`, so its messages must name their sender.
     pub has_no_local: bool,
     /// A plugin or a policy needs its deliveries.
@@ -52,22 +52,27 @@ impl JmsIdentity {
     ) -> JmsIdentity {
         let number = u128::from_be_bytes(Md5::digest(session_name).into()) >> 64;
         let id = format!("{STOMP_CONNECTION}{number:016x}");
-        let is_announced = *conn.vhost == *scope.shared.settings.jms_vhost;
-        if is_announced {
-            let (value, user) = (id.as_str().into(), conn.client.user_name());
-            let info = Box::new(ConnectionInfo {
-                connection_id: Some(ConnectionId { value }),
-                client_id: Some(if client_id.is_empty() { &id } else { client_id }.into()),
-                user_name: Some(user.into()),
-                ..ConnectionInfo::default()
-            });
-            let user = conn.client.user_id();
-            (scope.shared.jms).notify(ClientNotice::Connected(conn.session, user, info));
-        }
+        let (value, user) = (id.as_str().into(), conn.client.user_name());
+        let info = Box::new(ConnectionInfo {
+            connection_id: Some(ConnectionId { value }),
+            client_id: Some(if client_id.is_empty() { &id } else { client_id }.into()),
+            user_name: Some(user.into()),
+            ..ConnectionInfo::default()
+        });
+        let user = conn.client.user_id();
+        scope.shared.jms.notify(
+            scope.cx.names,
+            ClientNotice::Connected(conn.session, user, info),
+        );
         JmsIdentity {
             id,
-            is_announced,
-            reports_deliveries: is_announced && scope.shared.jms.state().policy_steps.delivering,
+            is_announced: true,
+            reports_deliveries: scope
+                .shared
+                .jms
+                .state(scope.cx.names)
+                .policy_steps
+                .delivering,
             ..JmsIdentity::default()
         }
     }
@@ -117,13 +122,19 @@ impl JmsIdentity {
 
     pub fn unsubscribed(&self, number: u64, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) {
         if self.is_announced {
-            (scope.shared.jms).notify(ClientNotice::Unsubscribed(conn.session, number));
+            scope.shared.jms.notify(
+                scope.cx.names,
+                ClientNotice::Unsubscribed(conn.session, number),
+            );
         }
     }
 
     pub fn close(&mut self, conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) {
         if std::mem::take(&mut self.is_announced) {
-            (scope.shared.jms).notify(ClientNotice::Disconnected(conn.session));
+            scope
+                .shared
+                .jms
+                .notify(scope.cx.names, ClientNotice::Disconnected(conn.session));
         }
     }
 }
@@ -139,7 +150,7 @@ impl StompAdapter {
         scope: &mut AmqpScope<'_, '_>,
     ) -> AdapterResult<bool> {
         let reply_to = reply_queue.as_deref().or(frame.header("reply-to"));
-        if !is_management(topic) || !scope.shared.jms.state().settings.scheduler.is_on {
+        if !is_management(topic) || !scope.shared.jms.settings.scheduler.is_on {
             return Ok(false);
         }
         let rights = &jms_rights(conn, scope);
@@ -177,7 +188,7 @@ impl StompAdapter {
 /// The guard has rules for ActiveMQ's services only among those for JMS clients.
 pub(super) fn jms_rights(conn: &AmqpConnection, scope: &AmqpScope<'_, '_>) -> Rights {
     let user = conn.client.user().expect("it has logged in to send");
-    let entries = scope.shared.jms.state().settings.authorization.clone();
+    let entries = scope.shared.jms.settings.authorization.clone();
     Rights::jms(user.clone(), conn.session, entries)
 }
 
@@ -196,7 +207,7 @@ pub(super) fn use_topic(
     conn: &AmqpConnection,
     scope: &AmqpScope<'_, '_>,
 ) -> AdapterResult<()> {
-    let (mut jms, rights) = (scope.shared.jms.state(), conn.client.rights());
+    let (mut jms, rights) = (scope.shared.jms.state(scope.cx.names), conn.client.rights());
     if !jms.permits_use(topic, rights, scope.cx) {
         return Err(not_permitted("create", &topic.name, conn));
     }
@@ -204,7 +215,10 @@ pub(super) fn use_topic(
     jms.topics.count_published(&topic.name);
     drop(jms);
     if let Some(advisory) = added {
-        scope.shared.jms.notify(ClientNotice::Advised(advisory));
+        scope
+            .shared
+            .jms
+            .notify(scope.cx.names, ClientNotice::Advised(advisory));
     }
     Ok(())
 }

@@ -35,9 +35,12 @@ impl UnconsumedAdvisories {
     ) {
         let (jms, advisory) = (&scope.shared.jms, self.by_tag.remove(&tag));
         self.bytes -= advisory.as_ref().map_or(0, Advisory::size);
-        jms.notify(ClientNotice::Settled(session, number, is_acknowledged));
+        jms.notify(
+            scope.cx.names,
+            ClientNotice::Settled(session, number, is_acknowledged),
+        );
         if let Some(advisory) = advisory.filter(|_| is_acknowledged) {
-            jms.notify(ClientNotice::Advised(advisory));
+            jms.notify(scope.cx.names, ClientNotice::Advised(advisory));
         }
     }
 }
@@ -64,7 +67,7 @@ impl StompAdapter {
             destination_in(delivery.queue, delivery.message, scope.cx)
         };
         let Some(place) = place else { return };
-        let jms = scope.shared.jms.state();
+        let jms = scope.shared.jms.state(scope.cx.names);
         let wanted = jms.settings.policies.of(&place).advisories;
         let stored = |event| jms.advisory_of_stored(event, &place, delivery.message, scope.cx);
         let dispatched = wanted
@@ -90,7 +93,10 @@ impl StompAdapter {
         let dispatched =
             dispatched.map(|it| it.with_text("consumerId", self.jms.consumer_id(number)));
         for advisory in dispatched.into_iter().chain(consumed) {
-            scope.shared.jms.notify(ClientNotice::Advised(advisory));
+            scope
+                .shared
+                .jms
+                .notify(scope.cx.names, ClientNotice::Advised(advisory));
         }
         let counted = ForeignDelivery {
             queue: delivery.queue,
@@ -98,6 +104,9 @@ impl StompAdapter {
             is_settled,
             watches_window: wanted.slow_consumer.then_some(place),
         };
-        (scope.shared.jms).notify(ClientNotice::Delivered(delivery.session, number, counted));
+        scope.shared.jms.notify(
+            scope.cx.names,
+            ClientNotice::Delivered(delivery.session, number, counted),
+        );
     }
 }

@@ -74,21 +74,21 @@ pub(super) fn is_needed(
     let is_asked = frame.headers.iter().any(|(name, _)| match &**name {
         "transformation" => transformation(frame).is_some(),
         "JMSTimestamp" => true,
-        RETAIN => sender.is_announced && is_jms_topic(route),
+        RETAIN => is_jms_topic(route),
         name => name.starts_with("AMQ_SCHEDULED_"),
     });
-    is_asked || sender.has_no_local || (sender.is_announced && settings_apply(route, scope))
+    is_asked || sender.has_no_local || settings_apply(route, scope)
 }
 
 /// Whether a plugin or a policy needs the message, or JMS consumers get it with an original destination.
 fn settings_apply(route @ (exchange, key): (&str, &str), scope: &AmqpScope<'_, '_>) -> bool {
-    let (jms, topology) = (scope.shared.jms.state(), scope.cx.topology);
+    let (jms, topology) = (scope.shared.jms.state(scope.cx.names), scope.cx.topology);
     let plugins = &jms.settings.plugins;
     if plugins.forces_persistence || plugins.time_stamping.is_some() {
         return true;
     }
     if exchange.is_empty() {
-        return topology.has_rules() && topology.is_forwarded(&RulePlace::Queue(key.into()));
+        return topology.has_rules() && scope.cx.names.is_forwarded(&RulePlace::Queue(key.into()));
     }
     let has_policy = || {
         let policy = jms.settings.policies.named(DestinationKind::Topic, key);
@@ -188,18 +188,15 @@ impl StoredJmsMessage {
         if interceptors.stamps_all() {
             interceptors.stamp_openwire(&mut message, scope.cx.system_now());
         }
-        let jms = scope.shared.jms.state();
-        if sender.is_announced {
-            let plugins = &jms.settings.plugins;
-            message.persistent |= plugins.forces_persistence;
-            if let Some(plugin) = &plugins.time_stamping {
-                let sent = (message.timestamp, message.expiration);
-                (message.timestamp, message.expiration) = plugin.stamp(sent, now);
-            }
+        let settings = &scope.shared.jms.settings;
+        message.persistent |= settings.plugins.forces_persistence;
+        if let Some(plugin) = &settings.plugins.time_stamping {
+            let sent = (message.timestamp, message.expiration);
+            (message.timestamp, message.expiration) = plugin.stamp(sent, now);
         }
         let mut scheduling = JobSender {
             rights: conn.client.rights(),
-            settings: &jms.settings.scheduler,
+            settings: &settings.scheduler,
             cx: scope.cx,
         };
         let job = ScheduledJob::of(&message, &place, 0, &mut scheduling)?;
@@ -209,7 +206,7 @@ impl StoredJmsMessage {
                 "A scheduled message cannot be retained",
             ));
         }
-        let retain = match sender.is_announced && place.kind == DestinationKind::Topic {
+        let retain = match place.kind == DestinationKind::Topic {
             true => take_retain_change(&mut message, &place),
             false => None,
         };
@@ -249,7 +246,12 @@ impl StoredJmsMessage {
         conn: &AmqpConnection,
         scope: &AmqpScope<'_, '_>,
     ) -> Option<SentToTopic> {
-        let has_policies = scope.shared.jms.state().policy_steps.publishing;
+        let has_policies = scope
+            .shared
+            .jms
+            .state(scope.cx.names)
+            .policy_steps
+            .publishing;
         let has_effects = has_policies || self.retain.is_some();
         (has_effects && self.job.is_none()).then(|| SentToTopic {
             topic: topic.clone(),
@@ -299,7 +301,7 @@ impl SentToTopic {
         if let Some(change) = self.message.retain {
             self.retain(change, conn, scope);
         }
-        let (mut jms, message) = (scope.shared.jms.state(), &self.message);
+        let (mut jms, message) = (scope.shared.jms.state(scope.cx.names), &self.message);
         if !jms.policy_steps.publishing {
             return;
         }
@@ -316,7 +318,10 @@ impl SentToTopic {
         let advisories = jms.apply_sent_policy(&routed, scope.cx.now);
         drop(jms);
         for advisory in advisories {
-            scope.shared.jms.notify(ClientNotice::Advised(advisory));
+            scope
+                .shared
+                .jms
+                .notify(scope.cx.names, ClientNotice::Advised(advisory));
         }
     }
 

@@ -22,7 +22,9 @@ const BAD_CONNECT: &str = "Bad CONNECT";
 pub(super) struct StompLogin {
     version: StompVersion,
     beats: StompHeartBeats,
+    /// Chosen after the login, unless the client has named it.
     vhost: String,
+    names_vhost: bool,
     /// For the refusal.
     user: String,
     client_id: String,
@@ -143,6 +145,7 @@ impl StompAdapter {
             version,
             beats,
             vhost: host.unwrap_or(scope.shared.stomp_vhost()).into(),
+            names_vhost: host.is_some(),
             user: name.into(),
             client_id: kept(frame, "client-id")?.unwrap_or_default().into(),
             receipt: self.receipt.take(),
@@ -168,9 +171,14 @@ impl StompAdapter {
     ) {
         // The server may have closed the connection meanwhile.
         let is_awaited = conn.phase() == AmqpConnectionPhase::Authenticating;
-        let Some(login) = self.login.take().filter(|_| is_awaited) else {
+        let Some(mut login) = self.login.take().filter(|_| is_awaited) else {
             return;
         };
+        if let Some(user) = result.as_ref().ok().filter(|_| !login.names_vhost) {
+            login.vhost = user
+                .choose_vhost(scope.cx.topology, scope.shared.stomp_vhost())
+                .into();
+        }
         let namespace = scope.cx.topology.namespace(&login.vhost);
         let (cx, session) = (&mut *scope.cx, conn.session);
         if let Ok(user) = &result
@@ -236,7 +244,8 @@ fn enter(
     (scope.cx.connections)
         .core_mut()
         .set_client(conn.session, &user, &login.client_id);
-    let rights = match scope.shared.jms.state().settings.authorization.clone() {
+    let hint = (!login.names_vhost).then(|| format!("; {}", user.home_hint(scope.cx.topology)));
+    let rights = match scope.shared.jms.settings.authorization.clone() {
         Some(entries) => Rights::jms(user, conn.session, Some(entries)),
         None => Rights::amqp(user, conn.session),
     };
@@ -251,7 +260,8 @@ fn enter(
     let properties = properties.to_bytes();
     (conn.client).set_properties(TableRef::parse(&properties).unwrap_or_default());
     let entered = conn.enter_vhost(vhost, scope);
-    entered.map_err(|error| format!("{denied}: {}", error.text(vhost)))?;
+    let hint = hint.unwrap_or_default();
+    entered.map_err(|error| format!("{denied}: {}{hint}", error.text(vhost)))?;
     scope
         .cx
         .connections

@@ -255,8 +255,8 @@ impl StompAdapter {
             self.request_statistics(frame, place, reply_queue, conn, scope)?;
             return Ok(FrameProgress::Consumed);
         }
-        let topic = (self.jms.is_announced && is_jms_topic(route))
-            .then(|| DestinationName::new(DestinationKind::Topic, route.1));
+        let topic =
+            is_jms_topic(route).then(|| DestinationName::new(DestinationKind::Topic, route.1));
         if let Some(topic) = &topic {
             if self.request_service(frame, topic, reply_queue, conn, scope)? {
                 return Ok(FrameProgress::Consumed);

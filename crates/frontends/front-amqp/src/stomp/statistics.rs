@@ -45,9 +45,8 @@ impl StompAdapter {
         scope: &AmqpScope<'_, '_>,
     ) -> Option<DestinationName> {
         let is_request = is_subject(key)
-            && self.jms.is_announced
             && frame.header("reply-to").is_some()
-            && scope.shared.jms.state().settings.plugins.statistics;
+            && scope.shared.jms.settings.plugins.statistics;
         match exchange {
             _ if !is_request => None,
             "" => Some(DestinationName::new(DestinationKind::Queue, key)),

@@ -164,7 +164,7 @@ impl StompAdapter {
                 }
             }
             AdapterStep::EndSubscription(number) => self.end_subscription(number, conn, scope),
-            AdapterStep::Notify(notice) => scope.shared.jms.notify(notice),
+            AdapterStep::Notify(notice) => scope.shared.jms.notify(scope.cx.names, notice),
             AdapterStep::PublishStatistics(awaited) => {
                 if let Err(error) = self.publish_statistics(awaited, conn, scope) {
                     self.refuse(error, false, conn, scope);

@@ -273,8 +273,8 @@ impl StompAdapter {
             consumer.exclude_sender(&self.jms.id);
         }
         let is_of_queue = destination.route(TOPICS).0.is_empty();
-        if is_of_queue && self.jms.is_announced && !info.browser {
-            let policies = &scope.shared.jms.state().settings.policies;
+        if is_of_queue && !info.browser {
+            let policies = &scope.shared.jms.settings.policies;
             if policies.named(DestinationKind::Queue, &queue).is_exclusive {
                 (consumer.single_active).get_or_insert(TakeOver::FromLowerPriority);
             }

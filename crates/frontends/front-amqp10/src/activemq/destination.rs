@@ -86,13 +86,7 @@ impl Amqp10Scope<'_, '_> {
         name: &str,
         refusal: Option<Refusal>,
     ) -> Result<Token, Amqp10Error> {
-        let spec = self
-            .shared
-            .jms
-            .state()
-            .settings
-            .policies
-            .implicit_queue(name);
+        let spec = self.shared.jms.settings.policies.implicit_queue(name);
         let change = TopologyChange::DeclareQueue(spec);
         self.change_topology(change, (ChangeKind::DeclareQueue, name), refusal)
     }

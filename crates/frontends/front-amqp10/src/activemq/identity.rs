@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use amqp10::{Open, Outcome};
-use broker::id::{NamespaceId, SessionId};
+use broker::id::SessionId;
 use broker::topology::Namespace;
 use declarations::activemq::destination::DestinationName;
 use jms::ClientNotice;
@@ -19,8 +19,6 @@ use crate::scope::Amqp10Scope;
 pub(super) const SOLE_CONNECTION: &str = "sole-connection-for-container";
 
 pub(crate) struct JmsClient {
-    /// The virtual host of OpenWire. Only its destinations have advisories, memory limits and statistics.
-    home: NamespaceId,
     /// Made at its first use.
     connection_id: Option<Rc<str>>,
     /// The client has asked for a client id as those of the JMS mapping do.
@@ -49,9 +47,8 @@ enum ClientIdClaim {
 }
 
 impl JmsClient {
-    pub fn new(home: NamespaceId) -> JmsClient {
+    pub fn new() -> JmsClient {
         JmsClient {
-            home,
             connection_id: None,
             follows_mapping: false,
             client_id: ClientIdClaim::None,
@@ -109,7 +106,10 @@ pub(crate) fn ended(scope: &mut Amqp10Scope<'_, '_>) {
     }
     if scope.client.jms.is_announced {
         let session = scope.client.session;
-        scope.shared.jms.notify(ClientNotice::Disconnected(session));
+        scope
+            .shared
+            .jms
+            .notify(scope.cx.names, ClientNotice::Disconnected(session));
     }
 }
 
@@ -132,11 +132,6 @@ impl OutgoingLink {
 }
 
 impl Amqp10Scope<'_, '_> {
-    #[inline]
-    pub(super) fn is_in_jms_vhost(&self) -> bool {
-        self.client.namespace == self.client.jms.home
-    }
-
     /// It has the form of OpenWire's, because the names of temporary destinations begin with it.
     pub(super) fn connection_id(&mut self) -> Rc<str> {
         let new = || format!("ID:amqp10-{:016x}", (self.cx.entropy)()).into();
@@ -148,9 +143,12 @@ impl Amqp10Scope<'_, '_> {
         if self.client.jms.client_id != ClientIdClaim::None {
             return Ok(());
         }
-        let (connection, client) = (self.registered_connection(), self.registered_client());
-        let ids = &mut self.shared.jms.state().client_ids;
-        if let Some(address) = ids.address(&client) {
+        let (connection, client) = (
+            self.registered_connection(),
+            self.client.container_id.as_bytes(),
+        );
+        let ids = &mut self.shared.jms.state(self.cx.names).client_ids;
+        if let Some(address) = ids.address(client) {
             let text = format!(
                 "client id '{}' is already connected from {address}",
                 self.client.container_id
@@ -159,7 +157,7 @@ impl Amqp10Scope<'_, '_> {
         }
         ids.register(
             &connection,
-            &client,
+            client,
             self.client.session,
             self.client.peer.remote,
         );
@@ -168,9 +166,12 @@ impl Amqp10Scope<'_, '_> {
     }
 
     fn release_client_id(&mut self) {
-        let (connection, client) = (self.registered_connection(), self.registered_client());
-        let ids = &mut self.shared.jms.state().client_ids;
-        ids.unregister(&connection, Some(&client), self.client.session);
+        let (connection, client) = (
+            self.registered_connection(),
+            self.client.container_id.as_bytes(),
+        );
+        let ids = &mut self.shared.jms.state(self.cx.names).client_ids;
+        ids.unregister(&connection, Some(client), self.client.session);
         self.client.jms.client_id = ClientIdClaim::None;
     }
 
@@ -179,23 +180,10 @@ impl Amqp10Scope<'_, '_> {
         [&[0xff][..], &self.client.session.0.to_be_bytes()].concat()
     }
 
-    fn registered_client(&self) -> Vec<u8> {
-        let client = &*self.client;
-        self.registered_id(client.namespace, &client.vhost, &client.container_id)
-    }
-
-    /// Each virtual host has its own client ids.
-    fn registered_id(&self, namespace: NamespaceId, vhost: &str, id: &str) -> Vec<u8> {
-        match namespace == self.client.jms.home {
-            true => id.into(),
-            false => [vhost.as_bytes(), &[0xff], id.as_bytes()].concat(),
-        }
-    }
-
     /// The connection that has this container id as its client id.
     pub(crate) fn client_id_holder(&self, namespace: &Namespace, id: &str) -> Option<SessionId> {
-        let client = self.registered_id(namespace.id, &namespace.spec.name, id);
-        self.shared.jms.state().client_ids.holder(&client)
+        let jms = self.shared.jms.find(namespace.id)?;
+        jms.client_ids.holder(id.as_bytes())
     }
 
     pub(super) fn announce_connection(&mut self) {
@@ -215,16 +203,19 @@ impl Amqp10Scope<'_, '_> {
     }
 
     pub(super) fn notify_host(&self, notice: ClientNotice) {
-        if self.is_in_jms_vhost() {
-            self.shared.jms.notify(notice);
-        }
+        self.shared.jms.notify(self.cx.names, notice);
     }
 
     /// Records the use of a topic, and announces the first one.
     #[inline]
     pub(super) fn register_topic(&self, place: &DestinationName) {
-        let user = self.client.rights.user().filter(|_| self.is_in_jms_vhost());
-        let added = user.and_then(|user| self.shared.jms.state().use_topic(place, user.id()));
+        let user = self.client.rights.user();
+        let added = user.and_then(|user| {
+            self.shared
+                .jms
+                .state(self.cx.names)
+                .use_topic(place, user.id())
+        });
         if let Some(advisory) = added {
             self.notify_host(ClientNotice::Advised(advisory));
         }

@@ -86,7 +86,7 @@ impl LinkQueues {
         scope
             .shared
             .jms
-            .state()
+            .state(scope.cx.names)
             .consumer_shares
             .check_wildcard_room(&scope.client.user_id(), 0, first.len())?;
         let lasting = wanted
@@ -228,7 +228,7 @@ impl QueueTurns {
         let claim = scope
             .shared
             .jms
-            .state()
+            .state(scope.cx.names)
             .consumer_shares
             .claim_wildcard_queue(&user, self.members.len())?;
         let consumer = scope.cx.new_consumer();

@@ -89,7 +89,7 @@ impl JmsRoute {
     }
 
     pub fn is_persistent(message: &ReceivedAmqp10<'_>, scope: &Amqp10Scope<'_, '_>) -> bool {
-        let is_forced = scope.shared.jms.state().settings.plugins.forces_persistence;
+        let is_forced = scope.shared.jms.settings.plugins.forces_persistence;
         is_forced || message.envelope("", "", scope.cx.now).persistent
     }
 
@@ -131,9 +131,7 @@ impl JmsRoute {
             }
         };
         let verdict = routed.store(receipt, scope);
-        if scope.is_in_jms_vhost() {
-            self.count(&routed, scope);
-        }
+        self.count(&routed, scope);
         Ok(if routed.has_route {
             verdict
         } else {
@@ -201,7 +199,7 @@ impl JmsRoute {
                 .destinations
                 .clone_from(&part.destinations);
             routed.observe(receipt, scope);
-            if part.has_address && scope.is_in_jms_vhost() {
+            if part.has_address {
                 route.count(&routed, scope);
             }
         }
@@ -214,7 +212,7 @@ impl JmsRoute {
         (address, key): (&'e str, &'e str),
         scope: &Amqp10Scope<'_, '_>,
     ) -> Envelope<'e> {
-        let plugins = &scope.shared.jms.state().settings.plugins;
+        let plugins = &scope.shared.jms.settings.plugins;
         let sent = message.envelope(address, key, self.sent);
         let mut expires = sent
             .expires
@@ -244,7 +242,7 @@ impl JmsRoute {
     /// Gives the message the effects that it has outside its queues.
     fn count(&self, routed: &RoutedTransfer<'_>, scope: &mut Amqp10Scope<'_, '_>) {
         let (place, envelope) = (&self.place, routed.envelope);
-        let mut jms = scope.shared.jms.state();
+        let mut jms = scope.shared.jms.state(scope.cx.names);
         if place.kind == DestinationKind::Topic {
             jms.topics.count_published(&place.name);
         }

@@ -26,7 +26,7 @@ pub(super) fn times_of(
             .application_property(name)
             .filter(|value| !matches!(value, Value::Null))
     };
-    let is_on = scope.shared.jms.state().settings.scheduler.is_on;
+    let is_on = scope.shared.jms.settings.scheduler.is_on;
     let find = |annotated: &'static str, named: &'static str| {
         // A message with the id of a job has been due already.
         let named = || {

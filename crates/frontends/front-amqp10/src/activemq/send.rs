@@ -219,7 +219,11 @@ fn attempt(
         let is_persistent = JmsRoute::is_persistent(parsed, scope);
         let request = progress.space.get_or_insert_with(|| {
             let places = places.iter().map(|place| (place.clone(), is_persistent));
-            scope.shared.jms.state().request_space(places, scope.cx.now)
+            scope
+                .shared
+                .jms
+                .state(scope.cx.names)
+                .request_space(places, scope.cx.now)
         });
         if let Some(pause) = scope.await_space(request)? {
             return Ok(SendStep::Wait(pause));
@@ -256,7 +260,7 @@ fn route_to(
     times: Option<&JobTimes>,
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<JmsRoute, Amqp10Error> {
-    let (rights, jms) = (&scope.client.rights, scope.shared.jms.state());
+    let (rights, jms) = (&scope.client.rights, scope.shared.jms.state(scope.cx.names));
     let is_statistics = jms.settings.plugins.statistics && place.name.starts_with(STATISTICS);
     if is_statistics || (is_management(place) && jms.settings.scheduler.is_on) {
         return Err(Amqp10Error::not_implemented(&format!(

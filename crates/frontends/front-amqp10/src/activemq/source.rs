@@ -154,11 +154,11 @@ fn prepare(
         }))
     };
     let (source, session) = (attach.source.unwrap_or_default(), scope.client.session);
-    scope
-        .shared
-        .jms
-        .state()
-        .authorize_consumer(&request.places, &scope.client.rights, scope.cx)?;
+    scope.shared.jms.state(scope.cx.names).authorize_consumer(
+        &request.places,
+        &scope.client.rights,
+        scope.cx,
+    )?;
     let work = scope.cx.topology.work();
     let filter = consumer_filter(&scope.connection_id(), &request.info, work)?;
     let mut terminus = SourceTerminus::of(&source, &request, filter.clone(), work)?;
@@ -173,7 +173,7 @@ fn prepare(
         ));
     }
     for place in &wanted.queues {
-        let missing = scope.shared.jms.state().queue_to_create(
+        let missing = scope.shared.jms.state(scope.cx.names).queue_to_create(
             place,
             session,
             &scope.client.rights,
@@ -232,16 +232,7 @@ pub(super) fn with_policy(
     queue: &DestinationName,
     scope: &Amqp10Scope<'_, '_>,
 ) -> ConsumerOptions {
-    if !options.ack_mode.browses()
-        && scope
-            .shared
-            .jms
-            .state()
-            .settings
-            .policies
-            .of(queue)
-            .is_exclusive
-    {
+    if !options.ack_mode.browses() && scope.shared.jms.settings.policies.of(queue).is_exclusive {
         options.exclusivity = jms::single_active(i8::try_from(options.priority).unwrap_or(0));
     }
     options
@@ -341,7 +332,7 @@ impl JmsSource {
         let claim = scope
             .shared
             .jms
-            .state()
+            .state(scope.cx.names)
             .consumer_shares
             .claim_consumer(&scope.client.user_id())?;
         Ok(JmsSource {
@@ -492,7 +483,7 @@ impl SourceNode for JmsSource {
         redeliveries: u32,
         scope: &mut Amqp10Scope<'_, '_>,
     ) -> Option<DeliveryOutcome> {
-        let jms = scope.shared.jms.state();
+        let jms = scope.shared.jms.state(scope.cx.names);
         let topic = self
             .request
             .places

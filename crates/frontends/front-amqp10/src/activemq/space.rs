@@ -51,7 +51,7 @@ impl SendPause {
 impl Amqp10Scope<'_, '_> {
     #[inline]
     pub(super) fn may_be_full(&self) -> bool {
-        self.is_in_jms_vhost() && self.shared.jms.state().may_be_full()
+        self.shared.jms.state(self.cx.names).may_be_full()
     }
 
     /// `None` if there is space.
@@ -63,7 +63,7 @@ impl Amqp10Scope<'_, '_> {
         let (verdict, advisories) = self
             .shared
             .jms
-            .state()
+            .state(self.cx.names)
             .judge_limits(request, session, self.cx);
         // The description of a producer needs OpenWire's ids.
         let advisories = advisories
@@ -92,7 +92,7 @@ impl Amqp10Frontend {
     /// Continues the sends and commits whose time has come, or whose destinations were measured.
     #[inline]
     pub(crate) fn wake_senders(&mut self, cx: &mut Context<'_>) {
-        let woken = std::mem::take(&mut self.shared.jms.state().woken);
+        let woken = std::mem::take(&mut *self.shared.jms.woken());
         let timers = &mut self.shared.space_timers;
         if woken.is_empty() && timers.deadline().is_none_or(|at| at > cx.now) {
             return;

@@ -133,7 +133,7 @@ pub(super) fn subscription_of(
             "a shared subscription cannot exclude local messages",
         ));
     }
-    let policies = &scope.shared.jms.state().settings.policies;
+    let policies = &scope.shared.jms.settings.policies;
     let (client, name) = name_of(attach.name, source.capabilities, &scope.client.container_id);
     let selection = (
         info.selector.as_ref().map(|it| it.as_bytes()),
@@ -228,7 +228,7 @@ pub(crate) fn attach_without_source(
     };
     let topics = topics_of(queue.id, scope);
     let (places, rights) = (places_of(&topics)?, &scope.client.rights);
-    let may_read = (scope.shared.jms.state())
+    let may_read = (scope.shared.jms.state(scope.cx.names))
         .authorize_consumer(&places, rights, scope.cx)
         .is_ok();
     if !may_read {

@@ -99,11 +99,11 @@ fn attach_to(
 ) -> Result<AttachStep, Amqp10Error> {
     for place in places.iter() {
         JmsRights(&scope.client.rights).check_send(place, scope.cx)?;
-        scope
-            .shared
-            .jms
-            .state()
-            .authorize_first_use(place, &scope.client.rights, scope.cx)?;
+        scope.shared.jms.state(scope.cx.names).authorize_first_use(
+            place,
+            &scope.client.rights,
+            scope.cx,
+        )?;
     }
     let mut named = places.iter().filter(|place| !place.is_wildcard());
     if let Some(name) = named.find_map(|place| place.missing_queue(scope.cx.names)) {
@@ -159,7 +159,12 @@ fn target_of<'a>(attach: &Attach<'a>) -> Target<'a> {
 
 /// A destination with a producer is not idle.
 fn count_producer(places: &[DestinationName], change: i32, scope: &Amqp10Scope<'_, '_>) {
-    for place in places.iter().filter(|_| scope.is_in_jms_vhost()) {
-        scope.shared.jms.state().producers.count(place, change);
+    for place in places {
+        scope
+            .shared
+            .jms
+            .state(scope.cx.names)
+            .producers
+            .count(place, change);
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn create(
         scope
             .shared
             .jms
-            .state()
+            .state(scope.cx.names)
             .temporaries
             .add(session, user, place.clone());
         announce(&place, DestinationInfo::ADD, scope);
@@ -64,7 +64,7 @@ fn prepare(
 ) -> Result<Option<TopologyChange>, Amqp10Error> {
     JmsRights(&scope.client.rights).check_entries(Action::Configure, place, "create", scope.cx)?;
     let (session, user) = (scope.client.session, scope.client.user_id());
-    let temporaries = &mut scope.shared.jms.state().temporaries;
+    let temporaries = &mut scope.shared.jms.state(scope.cx.names).temporaries;
     Ok(temporaries.prepare(session, &user, place, scope.cx)?)
 }
 
@@ -72,7 +72,7 @@ pub(super) fn remove(place: &DestinationName, scope: &mut Amqp10Scope<'_, '_>) {
     scope
         .shared
         .jms
-        .state()
+        .state(scope.cx.names)
         .temporaries
         .remove(scope.client.session, place);
     announce(place, DestinationInfo::REMOVE, scope);

@@ -340,8 +340,10 @@ fn commit(
     scope: &mut Amqp10Scope<'_, '_>,
 ) -> Result<(), Amqp10Error> {
     if scope.may_be_full() {
-        let (jms, now, transaction) = (scope.shared.jms.clone(), scope.cx.now, find(id, scope)?);
-        let mut request = space.unwrap_or_else(|| transaction.request_space(&jms.state(), now));
+        let (jms, names, now) = (scope.shared.jms.clone(), scope.cx.names, scope.cx.now);
+        let transaction = find(id, scope)?;
+        let mut request =
+            space.unwrap_or_else(|| transaction.request_space(&jms.state(names), now));
         match scope.await_space(&mut request) {
             Ok(None) => {}
             Ok(Some(pause)) => {

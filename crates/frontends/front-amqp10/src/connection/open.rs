@@ -35,8 +35,7 @@ impl Amqp10Connection {
             );
         }
 
-        let vhost = wanted_vhost(open, scope).map(str::to_owned);
-        enter_vhost(vhost.as_deref(), scope)?;
+        enter_vhost(open, scope)?;
         activemq::opened(open, scope)?;
 
         self.phase = Amqp10Phase::Running;
@@ -72,20 +71,21 @@ fn check(open: &Open<'_>) -> Result<(), Amqp10Error> {
     Err(Amqp10Error::new(condition, text))
 }
 
-/// `None` for the virtual host of JMS clients. A client without credentials has its rights only there.
-pub(super) fn wanted_vhost<'a>(open: &Open<'a>, scope: &'a Amqp10Scope<'_, '_>) -> Option<&'a str> {
-    let named = open.hostname.and_then(|name| name.strip_prefix("vhost:"));
-    let is_proven = scope.client.rights.user().is_some_and(|it| it.is_proven());
-    named.or(scope
-        .shared
-        .settings
-        .amqp
-        .default_vhost
-        .as_deref()
-        .filter(|_| is_proven))
+fn named_vhost<'a>(open: &Open<'a>) -> Option<&'a str> {
+    open.hostname.and_then(|name| name.strip_prefix("vhost:"))
 }
 
-fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
+/// A client without credentials has its rights only in the virtual host of JMS clients, so that is its default.
+pub(super) fn wanted_vhost<'a>(open: &Open<'a>, scope: &'a Amqp10Scope<'_, '_>) -> &'a str {
+    let (topology, user) = (scope.cx.topology, scope.client.rights.user());
+    let default = scope.shared.settings.amqp.default_vhost.as_deref();
+    let default = default.filter(|_| user.is_some_and(|it| it.is_proven()));
+    let default = default.unwrap_or_else(|| topology.namespace_name(scope.client.namespace));
+    let chosen = || user.map_or(default, |it| it.choose_vhost(topology, default));
+    named_vhost(open).unwrap_or_else(chosen)
+}
+
+fn enter_vhost(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     let connections_max = scope.shared.settings.amqp.connection_limit();
     if scope.shared.open_connections >= connections_max {
         return Err(Amqp10Error::limit(
@@ -94,13 +94,24 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
         ));
     }
     let topology = scope.cx.topology;
-    let vhost = name.unwrap_or_else(|| topology.namespace_name(scope.client.namespace));
+    let vhost = &wanted_vhost(open, scope).to_owned();
+    let unplaced = scope
+        .client
+        .rights
+        .user()
+        .filter(|_| named_vhost(open).is_none());
+    let unauthorized = |text: String| {
+        let hint = unplaced.map(|it| format!("; {}", it.home_hint(topology)));
+        Amqp10Error::new(
+            condition::UNAUTHORIZED_ACCESS,
+            text + &hint.unwrap_or_default(),
+        )
+    };
     let (Some(namespace), Some(user)) = (topology.namespace(vhost), scope.client.rights.user())
     else {
-        return Err(Amqp10Error::new(
-            condition::UNAUTHORIZED_ACCESS,
-            format!("AMQP 1.0 connection failed: virtual host '{vhost}' does not exist"),
-        ));
+        return Err(unauthorized(format!(
+            "AMQP 1.0 connection failed: virtual host '{vhost}' does not exist"
+        )));
     };
     // Such a client has all rights, which ActiveMQ's clients get in one virtual host.
     let is_unknown = user.kind == UserKind::Anonymous && topology.user(user.id()).is_none();
@@ -116,7 +127,7 @@ fn enter_vhost(name: Option<&str>, scope: &mut Amqp10Scope<'_, '_>) -> Result<()
             user.name()
         );
         match refusal {
-            EntryRefusal::NoPermission => Amqp10Error::new(condition::UNAUTHORIZED_ACCESS, refused),
+            EntryRefusal::NoPermission => unauthorized(refused),
             EntryRefusal::NamespaceLimit(max) => Amqp10Error::exceeded(format!(
                 "{refused}: vhost connection limit ({max}) is reached"
             )),

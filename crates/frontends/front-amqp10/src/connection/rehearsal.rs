@@ -9,10 +9,7 @@ use crate::scope::Amqp10Scope;
 
 pub(super) fn open_must_wait(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> bool {
     let (client, topology) = (&*scope.client, scope.cx.topology);
-    let namespace = match super::open::wanted_vhost(open, scope) {
-        Some(name) => topology.namespace(name),
-        None => topology.namespace_by_id(client.namespace),
-    };
+    let namespace = topology.namespace(super::open::wanted_vhost(open, scope));
     let holder = namespace.and_then(|it| scope.client_id_holder(it, open.container_id));
     let (cx, session) = (&mut *scope.cx, client.session);
     client.rights.user().is_some_and(|user| {

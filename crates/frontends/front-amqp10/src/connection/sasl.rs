@@ -152,7 +152,7 @@ impl Amqp10Connection {
             return self.hang_up("the login was refused", scope);
         };
         // As for STOMP, ActiveMQ's authorization holds in both dialects.
-        let entries = scope.shared.jms.state().settings.authorization.clone();
+        let entries = scope.shared.jms.settings.authorization.clone();
         if entries.is_some() && may_use_amqp(&user) {
             scope.client.amqp_rights = Some(Rights::amqp(user.clone(), scope.client.session));
         }

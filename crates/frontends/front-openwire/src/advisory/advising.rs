@@ -46,8 +46,10 @@ impl OpenwireConsumers {
             for (session, key) in scope.jms.watchers.of(advisory.topic()) {
                 if session == scope.session {
                     self.send_advisory(key, &advisory, audience, scope);
-                } else if scope.shared.foreign_clients.has(session) {
-                    (scope.shared).advise_foreign((session, key), &advisory, scope.cx);
+                } else if scope.vhost.foreign_clients.has(session) {
+                    scope
+                        .shared
+                        .advise_foreign(scope.vhost, (session, key), &advisory, scope.cx);
                 } else {
                     scope.with_other(session, |other, scope| {
                         other
@@ -193,7 +195,7 @@ impl OpenwireConsumers {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         if info.subscription_name.is_some() {
-            self.advise(scope.shared.networks.note_subscription(info), scope);
+            self.advise(scope.vhost.networks.note_subscription(info), scope);
         }
         for place in places {
             let advisory = scope.jms.count_consumer(&place, 1);
@@ -245,8 +247,9 @@ impl CoordinatorScope<'_, '_> {
         let audience = AdvisoryAudience::AllWatchers(HOUSEKEEPING_SESSION);
         for advisory in advisories.into_iter().map(Into::into) {
             for (session, key) in self.jms.watchers.of(advisory.topic()) {
-                if self.shared.foreign_clients.has(session) {
-                    (self.shared).advise_foreign((session, key), &advisory, self.cx);
+                if self.vhost.foreign_clients.has(session) {
+                    self.shared
+                        .advise_foreign(self.vhost, (session, key), &advisory, self.cx);
                     continue;
                 }
                 self.with_other(session, |connection, scope| {

@@ -104,7 +104,7 @@ impl CoordinatorScope<'_, '_> {
     }
 
     fn take_notice(&mut self, notice: ClientNotice) {
-        let clients = &mut self.shared.foreign_clients.0;
+        let clients = &mut self.vhost.foreign_clients.0;
         match notice {
             ClientNotice::Connected(session, user, info) => {
                 let client = ForeignClient {
@@ -148,7 +148,7 @@ impl CoordinatorScope<'_, '_> {
             }
             ClientNotice::Temporary(session, place, info) => {
                 let advisory = OpenwireAdvisory::of_temporary(&info);
-                let known = &mut self.shared.temporary_infos;
+                let known = &mut self.vhost.temporary_infos;
                 match info.operation_type {
                     DestinationInfo::ADD => known.insert((session, place), *info),
                     _ => known.remove(&(session, place)),
@@ -174,7 +174,7 @@ impl CoordinatorScope<'_, '_> {
                 self.count_delivery(session, number, delivery)
             }
             ClientNotice::Settled(session, number, is_acknowledged) => {
-                if let Some(consumer) = self.shared.foreign_clients.consumer(session, number) {
+                if let Some(consumer) = self.vhost.foreign_clients.consumer(session, number) {
                     let counts = &mut consumer.counts;
                     counts.unsettled = counts.unsettled.saturating_sub(1);
                     counts.acknowledged += u64::from(is_acknowledged);
@@ -188,9 +188,9 @@ impl CoordinatorScope<'_, '_> {
 
     fn count_delivery(&mut self, session: SessionId, number: u64, delivery: ForeignDelivery) {
         if self.jms.settings.plugins.statistics {
-            (self.shared.enqueue_times).add(delivery.queue, delivery.waited_ms, self.cx);
+            (self.vhost.enqueue_times).add(delivery.queue, delivery.waited_ms, self.cx);
         }
-        let Some(consumer) = self.shared.foreign_clients.consumer(session, number) else {
+        let Some(consumer) = self.vhost.foreign_clients.consumer(session, number) else {
             return;
         };
         let (counts, info) = (&mut consumer.counts, &consumer.info);

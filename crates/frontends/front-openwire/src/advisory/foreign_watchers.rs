@@ -14,6 +14,7 @@ use crate::connection::connections::CoordinatorScope;
 use crate::coordinator::OpenwireCoordinator;
 use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
 use crate::stomp::write_content;
+use crate::vhost::OpenwireVhost;
 
 /// For the subscription with this number.
 pub(super) fn watcher_key(number: u64) -> ConsumerKey {
@@ -28,7 +29,7 @@ impl CoordinatorScope<'_, '_> {
         number: u64,
         watcher: Box<ForeignWatcher>,
     ) {
-        let Some(watchers) = self.shared.foreign_clients.watchers_mut(session) else {
+        let Some(watchers) = self.vhost.foreign_clients.watchers_mut(session) else {
             return;
         };
         let (key, topics) = (watcher_key(number), Pattern::new(pattern(&watcher.key)));
@@ -36,14 +37,17 @@ impl CoordinatorScope<'_, '_> {
         watchers.insert(key, watcher);
         let replayed = existing(
             |topic: &str| topics.matches(topic),
-            self.others.iter().map(ListedConnection::of),
+            self.vhost
+                .connections(self.others)
+                .map(ListedConnection::of),
             true,
-            self.shared,
+            self.vhost,
             self.jms,
             self.cx.names,
         );
         for advisory in replayed.iter().filter(|it| topics.matches(it.topic())) {
-            (self.shared).advise_foreign((session, key), advisory, self.cx);
+            self.shared
+                .advise_foreign(self.vhost, (session, key), advisory, self.cx);
         }
     }
 }
@@ -51,6 +55,7 @@ impl CoordinatorScope<'_, '_> {
 impl OpenwireCoordinator {
     pub(super) fn advise_foreign(
         &mut self,
+        vhost: &OpenwireVhost,
         (session, key): (SessionId, ConsumerKey),
         advisory: &OpenwireAdvisory,
         cx: &mut Context<'_>,
@@ -63,7 +68,7 @@ impl OpenwireCoordinator {
         let sequence = self.sequence.next();
         let id = self.next_advisory_id(sequence);
         let number = id.producer_sequence_id.cast_unsigned();
-        let Some(watcher) = self.foreign_clients.watcher(session, key) else {
+        let Some(watcher) = vhost.foreign_clients.watcher(session, key) else {
             return;
         };
         if !advisory.advisory.is_shown_to(&watcher.rights, false, cx) {

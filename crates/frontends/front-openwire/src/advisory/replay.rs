@@ -17,10 +17,10 @@ use super::{OpenwireAdvisory, announced};
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::connections::ServedConnection;
 use crate::consume::consumers::OpenwireConsumers;
-use crate::coordinator::OpenwireCoordinator;
 use crate::limits::ADVISORY_UNSENT_BYTES_MAX;
 use crate::network::Forwarder;
 use crate::produce::sessions::OpenwireSessions;
+use crate::vhost::OpenwireVhost;
 use crate::wire::scope::OpenwireScope;
 
 /// Advisories and connections in one slice.
@@ -71,10 +71,8 @@ fn consumer_advisories<'a>(
 }
 
 /// The consumers of other front ends.
-fn foreign_demand(
-    shared: &OpenwireCoordinator,
-) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
-    (shared.networks.local_demand()).chain(shared.foreign_clients.consumers())
+fn foreign_demand(vhost: &OpenwireVhost) -> impl Iterator<Item = (DestinationName, &ConsumerInfo)> {
+    (vhost.networks.local_demand()).chain(vhost.foreign_clients.consumers())
 }
 
 /// The parts of a connection that a new watcher is told of.
@@ -98,8 +96,8 @@ impl<'a> ListedConnection<'a> {
     }
 }
 
-fn temporaries(shared: &OpenwireCoordinator) -> Vec<OpenwireAdvisory> {
-    let infos = shared.temporary_infos.values();
+fn temporaries(vhost: &OpenwireVhost) -> Vec<OpenwireAdvisory> {
+    let infos = vhost.temporary_infos.values();
     Vec::from_iter(infos.map(OpenwireAdvisory::of_temporary))
 }
 
@@ -108,11 +106,11 @@ pub(super) fn existing<'a>(
     wants: impl Fn(&str) -> bool + Copy,
     connections: impl Iterator<Item = ListedConnection<'a>>,
     lists_consumers: bool,
-    shared: &OpenwireCoordinator,
+    vhost: &OpenwireVhost,
     jms: &mut JmsState,
     names: TopologyScope<'_>,
 ) -> Vec<OpenwireAdvisory> {
-    let mut all = temporaries(shared);
+    let mut all = temporaries(vhost);
     let destinations = jms.existing_destinations(wants, names);
     all.extend(destinations.into_iter().map(OpenwireAdvisory::from));
     for listed in connections {
@@ -130,9 +128,9 @@ pub(super) fn existing<'a>(
             all.extend(wanted.map(|it| OpenwireAdvisory::of_producer(it, info)));
         }
     }
-    all.extend(shared.foreign_clients.connection_advisories());
+    all.extend(vhost.foreign_clients.connection_advisories());
     if lists_consumers {
-        all.extend(consumer_advisories(foreign_demand(shared), wants, jms));
+        all.extend(consumer_advisories(foreign_demand(vhost), wants, jms));
     }
     all
 }
@@ -169,7 +167,7 @@ impl OpenwireConsumers {
         let is_sliced = !is_for_temporaries
             && (scope.wire.network.as_ref()).is_some_and(|peer| peer.replay.is_none());
         let replayed = if is_for_temporaries {
-            temporaries(scope.shared)
+            temporaries(scope.vhost)
         } else {
             let own = ListedConnection {
                 client: &*scope.client,
@@ -178,12 +176,16 @@ impl OpenwireConsumers {
                 consumers: &*self,
                 forwarder,
             };
-            let all = scope.others.iter().map(ListedConnection::of).chain([own]);
+            let all = scope
+                .vhost
+                .connections(scope.others)
+                .map(ListedConnection::of)
+                .chain([own]);
             existing(
                 wants,
                 all,
                 !is_sliced,
-                scope.shared,
+                scope.vhost,
                 scope.jms,
                 scope.cx.names,
             )
@@ -192,7 +194,7 @@ impl OpenwireConsumers {
             self.send_advisory(key, advisory, AdvisoryAudience::NewWatcher, scope);
         }
         if is_sliced && let Some(peer) = &mut scope.wire.network {
-            let others = scope.others.iter().map(|other| other.client.session);
+            let others = scope.vhost.sessions.iter().copied();
             peer.replay = Some(AdvisoryReplay {
                 watcher: key,
                 topics: patterns,
@@ -229,7 +231,7 @@ impl OpenwireConsumers {
             };
             let wants = |topic: &str| replay.topics.iter().any(|it| it.matches(topic));
             let listed = if session == HOUSEKEEPING_SESSION {
-                consumer_advisories(foreign_demand(scope.shared), wants, scope.jms)
+                consumer_advisories(foreign_demand(scope.vhost), wants, scope.jms)
             } else if session == scope.session {
                 consumer_advisories(self.with_demand(forwarder), wants, scope.jms)
             } else if let Some(ServedConnection { connection, .. }) = scope.others.get(session) {

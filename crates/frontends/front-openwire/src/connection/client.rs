@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use broker::id::SessionId;
+use broker::id::{NamespaceId, SessionId};
 use declarations::activemq::destination::DestinationName;
 use declarations::activemq::error::OpenwireError;
 use gateway::access::{BACKEND_SILENT, Credentials, Denied, Login, User};
@@ -19,6 +19,12 @@ use crate::network::BridgeOptions;
 
 pub(crate) struct OpenwireClientInfo {
     pub session: SessionId,
+    /// The protocol's default, until the login has chosen the virtual host.
+    pub namespace: NamespaceId,
+    /// The default, with which a later login on the same connection is judged.
+    pub default_namespace: NamespaceId,
+    /// An existing virtual host that a STOMP client has named.
+    pub expected_vhost: Option<Box<str>>,
     peer: Peer,
     rights: Rights,
     /// The answer for which the ConnectionInfo has waited.
@@ -32,9 +38,12 @@ pub(crate) struct OpenwireClientInfo {
 }
 
 impl OpenwireClientInfo {
-    pub fn new(session: SessionId, peer: Peer) -> OpenwireClientInfo {
+    pub fn new(session: SessionId, peer: Peer, namespace: NamespaceId) -> OpenwireClientInfo {
         OpenwireClientInfo {
             session,
+            namespace,
+            default_namespace: namespace,
+            expected_vhost: None,
             peer,
             rights: Rights::none(session),
             login: None,

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use broker::id::SessionId;
+use broker::id::{NamespaceId, SessionId};
 use broker::topology::{NamePattern, compile_pattern};
 use gateway::frontend::{Peer, TlsIdentity};
 use gateway::serving::{ServingNode, ServingNodes};
 use openwire::{ConnectionControl, OpenwireCommand};
 use settings::OpenwireConfig;
 
+use super::client::OpenwireClientInfo;
 use crate::network::PeerUrl;
 use crate::wire::lifecycle::OpenwirePhase;
 use crate::wire::scope::OpenwireScope;
@@ -23,8 +24,8 @@ pub(crate) struct ClusterClients {
     options: OpenwireConfig,
     peer_patterns: Vec<NamePattern>,
     nodes: ServingNodes,
-    /// By the session of the bridge.
-    peers: BTreeMap<SessionId, PeerUrl>,
+    /// By the session of the bridge. Only the clients of its virtual host are told of a peer.
+    peers: BTreeMap<SessionId, (NamespaceId, PeerUrl)>,
     /// Clients ignore an empty list, so one without peers must still have this broker.
     had_peers: bool,
     /// Connected clients must get a new list.
@@ -63,25 +64,32 @@ impl ClusterClients {
     }
 
     /// A bridge on which this broker sends messages has started.
-    pub fn add_peer(&mut self, session: SessionId, name: &str, url: &PeerUrl) {
+    pub fn add_peer(
+        &mut self,
+        session: SessionId,
+        namespace: NamespaceId,
+        name: &str,
+        url: &PeerUrl,
+    ) {
         let is_wanted = self.peer_patterns.is_empty()
             || (self.peer_patterns.iter()).any(|it| it.matches(name) == Ok(true));
         if self.options.update_cluster_clients && is_wanted {
-            self.is_changed |= !self.has_peer(url);
-            self.peers.insert(session, url.clone());
+            let peer = (namespace, url.clone());
+            self.is_changed |= !self.has_peer(&peer);
+            self.peers.insert(session, peer);
             self.had_peers = true;
         }
     }
 
     pub fn remove_peer(&mut self, session: SessionId) {
-        if let Some(url) = self.peers.remove(&session) {
+        if let Some(peer) = self.peers.remove(&session) {
             self.is_changed |=
-                self.options.update_cluster_clients_on_remove && !self.has_peer(&url);
+                self.options.update_cluster_clients_on_remove && !self.has_peer(&peer);
         }
     }
 
-    fn has_peer(&self, url: &PeerUrl) -> bool {
-        self.peers.values().any(|known| known == url)
+    fn has_peer(&self, peer: &(NamespaceId, PeerUrl)) -> bool {
+        self.peers.values().any(|known| known == peer)
     }
 
     /// Whether connected clients must get a new list.
@@ -101,7 +109,8 @@ impl ClusterClients {
     }
 
     /// The nodes first. A client with TLS is never sent to a port without it.
-    fn urls_for(&self, peer: &Peer, tls: &TlsIdentity) -> Vec<String> {
+    fn urls_for(&self, client: &OpenwireClientInfo, tls: &TlsIdentity) -> Vec<String> {
+        let peer = client.peer();
         let is_encrypted = *tls != TlsIdentity::Plain;
         let mut nodes = Vec::new();
         if self.options.update_cluster_clients && self.nodes.are_shown_to(peer) {
@@ -113,11 +122,14 @@ impl ClusterClients {
             let dialled = SocketAddr::new(peer.reached_ip(), peer.local.port());
             nodes.push(format!("{scheme}://{dialled}"));
         }
-        let peers = self
-            .peers
-            .values()
-            .filter(|it| it.is_encrypted == is_encrypted);
-        let peers = BTreeSet::from_iter(peers.take(LISTED_PEERS_MAX).map(|it| it.shown_to(peer)));
+        let peers = self.peers.values().filter(|(namespace, url)| {
+            *namespace == client.namespace && url.is_encrypted == is_encrypted
+        });
+        let peers = BTreeSet::from_iter(
+            peers
+                .take(LISTED_PEERS_MAX)
+                .map(|(_, url)| url.shown_to(peer)),
+        );
         let mut urls = Vec::new();
         for url in nodes.into_iter().chain(peers) {
             if !urls.contains(&url) {
@@ -129,11 +141,11 @@ impl ClusterClients {
 
     fn control_for(
         &mut self,
-        peer: &Peer,
+        client: &OpenwireClientInfo,
         tls: &TlsIdentity,
         occasion: ListOccasion,
     ) -> ConnectionControl {
-        let mut urls = self.urls_for(peer, tls);
+        let mut urls = self.urls_for(client, tls);
         let rebalances = self.options.rebalance_cluster_clients
             && urls.len() > 1
             && occasion != ListOccasion::Reconnected;
@@ -182,7 +194,7 @@ pub(crate) fn send_nodes(scope: &mut OpenwireScope<'_, '_>) {
 fn send_list(occasion: ListOccasion, scope: &mut OpenwireScope<'_, '_>) {
     let tls = scope.cx.connections.tls_identity(scope.session);
     let clients = &mut scope.shared.cluster_clients;
-    let control = clients.control_for(scope.client.peer(), &tls, occasion);
+    let control = clients.control_for(scope.client, &tls, occasion);
     scope.send(&OpenwireCommand::ConnectionControl(control));
 }
 

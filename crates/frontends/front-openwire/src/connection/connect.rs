@@ -2,6 +2,7 @@
 
 use broker::id::SessionId;
 use broker::memory::MemoryShortage;
+use broker::topology::{Namespace, Topology};
 use declarations::activemq::error::OpenwireError;
 use gateway::access::{ADMINISTRATOR, Denied, User};
 use gateway::frontend::{CloseMode, EntryRefusal};
@@ -42,20 +43,24 @@ impl OpenwireConnection {
             scope.wire.waiting.add_barrier();
             return Ok(CommandProgress::Retry);
         };
-        let namespace = scope
-            .cx
-            .topology
-            .namespace_by_id(scope.cx.names.namespace());
+        let topology = scope.cx.topology;
+        let namespace = choose_vhost(&user, scope)?;
+        if namespace.id != scope.client.namespace {
+            // The scope has the state of another virtual host, so the command is executed again.
+            (scope.client.namespace, scope.client.login) = (namespace.id, Some(Ok(user)));
+            scope.await_earlier(OpenwireToken::Continue);
+            return Ok(CommandProgress::Retry);
+        }
         let ids = &scope.jms.client_ids;
         let holder = ids
             .session(id.value.as_bytes())
             .or(ids.holder(client.as_bytes()));
         let (cx, session) = (&mut *scope.cx, scope.session);
-        if cx.must_wait_to_enter(session, &user, namespace, None)
+        if cx.must_wait_to_enter(session, &user, Some(namespace), None)
             || cx.must_wait_for_predecessors(
                 session,
                 &user,
-                namespace,
+                Some(namespace),
                 LoginNeeds::ClientId(holder),
             )
         {
@@ -63,8 +68,9 @@ impl OpenwireConnection {
             scope.wire.waiting.await_rights();
             return Ok(CommandProgress::Retry);
         }
-        let entered = scope.cx.enter_own_namespace(scope.session, &user);
-        entered.map_err(|refusal| entry_error(refusal, user.name()))?;
+        let entered = scope.cx.enter_namespace(scope.session, &user, namespace);
+        entered.map_err(|refusal| entry_error(refusal, &user, topology))?;
+        scope.vhost.sessions.insert(scope.session);
         admit_peer(&user, scope)?;
         // The client reconnected before the old connection was closed.
         if let Some(old) = scope.jms.client_ids.session(id.value.as_bytes())
@@ -140,7 +146,36 @@ impl OpenwireConnection {
     }
 }
 
-fn entry_error(refusal: EntryRefusal, user: &str) -> OpenwireError {
+/// The virtual host of a user. Its rights there are not checked yet.
+fn choose_vhost<'c>(
+    user: &User,
+    scope: &OpenwireScope<'_, 'c>,
+) -> Result<&'c Namespace, OpenwireError> {
+    let (client, topology) = (&*scope.client, scope.cx.topology);
+    let name = user.choose_vhost(topology, topology.namespace_name(client.default_namespace));
+    if let Some(host) = client
+        .expected_vhost
+        .as_deref()
+        .filter(|host| *host != name)
+    {
+        return Err(OpenwireError::jms(format!(
+            "Virtual host '{host}' needs RabbitMQ's dialect, or must be the user's home: see listeners.stomp_dialect"
+        )));
+    }
+    let namespace = topology.namespace(name);
+    let namespace =
+        namespace.ok_or_else(|| entry_error(EntryRefusal::NoPermission, user, topology))?;
+    if namespace.id != client.namespace && scope.vhost.sessions.contains(&scope.session) {
+        let text = format!(
+            "User {} works in another virtual host, and needs a new connection",
+            user.name()
+        );
+        return Err(OpenwireError::new(ExceptionClass::Security, text));
+    }
+    Ok(namespace)
+}
+
+fn entry_error(refusal: EntryRefusal, user: &User, topology: &Topology) -> OpenwireError {
     // The gateway has counted it.
     let limit = |what, max| OpenwireError {
         limit: None,
@@ -148,7 +183,8 @@ fn entry_error(refusal: EntryRefusal, user: &str) -> OpenwireError {
     };
     match refusal {
         EntryRefusal::NoPermission => {
-            let text = format!("User {user} has no permission for this virtual host");
+            let (name, hint) = (user.name(), user.home_hint(topology));
+            let text = format!("User {name} has no permission for this virtual host; {hint}");
             OpenwireError::new(ExceptionClass::Security, text)
         }
         EntryRefusal::NamespaceLimit(max) => {

@@ -15,6 +15,7 @@ use openwire::Destination;
 use super::OpenwireConnection;
 use super::client::OpenwireClientInfo;
 use crate::coordinator::OpenwireCoordinator;
+use crate::vhost::OpenwireVhost;
 use crate::wire::ClientWire;
 use crate::wire::scope::OpenwireScope;
 
@@ -25,24 +26,25 @@ pub(crate) struct ServedConnection {
     pub connection: OpenwireConnection,
 }
 
-/// What the front end uses during a call that belongs to no connection.
+/// What the front end uses during a call that belongs to a virtual host, and to no connection.
 pub(crate) struct CoordinatorScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut OpenwireCoordinator,
+    pub vhost: &'a mut OpenwireVhost,
     pub jms: &'a mut JmsState,
     pub others: &'a mut Shell<ServedConnection>,
 }
 
 /// The queues of a topic's non-durable subscribers.
-pub(crate) fn listeners(
-    all: &Shell<ServedConnection>,
+pub(crate) fn listeners<'a>(
+    all: impl Iterator<Item = &'a ServedConnection>,
     topic: &DestinationName,
 ) -> BTreeSet<QueueId> {
     let subscribes = |to: &Destination| {
         let matches = |name: &str| wildcard::matches(name.trim(), &topic.name);
         to.kind == topic.kind && to.physical_name.to_str().split(',').any(matches)
     };
-    let consumers = all.iter().flat_map(|it| it.connection.consumers.iter());
+    let consumers = all.flat_map(|it| it.connection.consumers.iter());
     let listeners = consumers
         .filter(|it| !it.is_durable() && it.info.destination.as_ref().is_some_and(subscribes));
     let parts = listeners.flat_map(|it| it.attachments.iter());
@@ -51,7 +53,7 @@ pub(crate) fn listeners(
 }
 
 impl CoordinatorScope<'_, '_> {
-    /// Runs `work` with another connection as the current one.
+    /// Runs `work` with another connection of the virtual host as the current one.
     #[inline]
     pub fn with_other<T>(
         &mut self,
@@ -59,12 +61,14 @@ impl CoordinatorScope<'_, '_> {
         work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>) -> T,
     ) -> Option<T> {
         self.others.with_others(session, self.cx, |it, others, cx| {
+            debug_assert!(self.vhost.sessions.contains(&session));
             let mut scope = OpenwireScope {
                 session,
                 client: &mut it.client,
                 wire: &mut it.wire,
                 cx,
                 shared: self.shared,
+                vhost: self.vhost,
                 jms: self.jms,
                 others,
             };

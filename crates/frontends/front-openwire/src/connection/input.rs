@@ -123,7 +123,7 @@ fn is_early_list(bytes: &[u8], wire: &ClientWire) -> bool {
 
 /// The stream cannot be decoded any further; reports the reason to the client.
 fn handle_malformed(malformed: &OpenwireMalformed, scope: &mut OpenwireScope<'_, '_>) {
-    let networks = &mut scope.shared.networks;
+    let networks = &mut scope.vhost.networks;
     networks.note_failure(scope.session, "the peer does not send valid OpenWire");
     if scope.wire.lifecycle.phase() != OpenwirePhase::Negotiating {
         if let OpenwireMalformed::FrameTooLarge { .. } = malformed {

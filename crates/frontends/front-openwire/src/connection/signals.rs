@@ -49,7 +49,7 @@ impl OpenwireConnection {
 
 impl Connection for ServedConnection {
     fn namespace(&self) -> Option<NamespaceId> {
-        None
+        Some(self.client.namespace)
     }
 
     fn user(&self) -> Option<&Arc<str>> {

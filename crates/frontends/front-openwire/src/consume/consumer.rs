@@ -131,6 +131,6 @@ impl OpenwireConsumer {
         if self.receives_advisories {
             scope.jms.watchers.remove(scope.session, key);
         }
-        scope.shared.followers.remove(&(scope.session, key));
+        scope.vhost.followers.remove(&(scope.session, key));
     }
 }

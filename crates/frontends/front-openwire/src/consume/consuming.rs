@@ -196,7 +196,7 @@ impl OpenwireConsumers {
         consumer.dispatched.remove_queue(gone.queue);
         consumer.advisories.forget_queue(gone.queue);
         if consumer.attachments.follows_any() {
-            scope.shared.followers.insert((scope.session, key));
+            scope.vhost.followers.insert((scope.session, key));
         }
         self.touch(key);
     }

@@ -76,7 +76,7 @@ impl OpenwireConsumers {
         }
         if scope.jms.policy_steps.delivering {
             if scope.jms.settings.plugins.statistics {
-                scope.shared.enqueue_times.count(delivery, scope.cx);
+                scope.vhost.enqueue_times.count(delivery, scope.cx);
             }
             self.advise_dispatched(key, delivery, sequence, scope);
         }

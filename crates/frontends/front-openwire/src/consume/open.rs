@@ -215,7 +215,7 @@ impl OpenwireConsumers {
             }
         }
         if has_wildcard {
-            scope.shared.followers.insert((scope.session, key));
+            scope.vhost.followers.insert((scope.session, key));
         }
         let opening = self.get(key).and_then(|it| it.opening.as_ref());
         if opening.is_some_and(PendingConsumer::is_waiting) {

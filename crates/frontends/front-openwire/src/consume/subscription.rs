@@ -58,7 +58,7 @@ impl OpenwireConsumers {
             SubscriptionStep::Ready(queue) => {
                 scope.client.rights().permit_consumer(queue, scope.cx)?;
                 scope.client.has_held_subscription |=
-                    scope.shared.networks.migration.mode().is_some()
+                    scope.vhost.networks.migration.mode().is_some()
                         && is_queue_held(&subscription.queue(), scope.cx.names) == Some(true);
                 let is_done = self.recover_durable(key, &subscription, queue, scope)?;
                 return Ok(is_done.then_some((queue, subscription.mode())));

@@ -133,7 +133,10 @@ fn is_subscribed(
     scope: &OpenwireScope<'_, '_>,
 ) -> bool {
     let destination = place.destination();
-    let others = scope.others.iter().map(|it| &it.connection.consumers);
+    let others = scope
+        .vhost
+        .connections(scope.others)
+        .map(|it| &it.connection.consumers);
     let mut consumers = others.chain([own]).flat_map(OpenwireConsumers::iter);
     consumers.any(|it| it.info.destination.as_ref() == Some(&destination))
 }
@@ -144,7 +147,7 @@ pub(crate) fn remove_temporaries(
     scope: &mut OpenwireScope<'_, '_>,
 ) {
     for place in scope.jms.temporaries.remove_all(scope.session) {
-        let info = scope.shared.temporary_infos.remove(&(scope.session, place));
+        let info = scope.vhost.temporary_infos.remove(&(scope.session, place));
         let removed = DestinationInfo {
             operation_type: DestinationInfo::REMOVE,
             ..info.unwrap_or_default()
@@ -160,7 +163,7 @@ pub(crate) fn add_temporary(
     consumers: &mut OpenwireConsumers,
     scope: &mut OpenwireScope<'_, '_>,
 ) {
-    let (session, infos) = (scope.session, &mut scope.shared.temporary_infos);
+    let (session, infos) = (scope.session, &mut scope.vhost.temporary_infos);
     infos.insert((session, place.clone()), info.clone());
     if (scope.jms.temporaries).add(session, scope.client.user(), place) {
         consumers.advise_temporary(info, scope);
@@ -174,7 +177,7 @@ pub(crate) fn remove_temporary(
     consumers: &mut OpenwireConsumers,
     scope: &mut OpenwireScope<'_, '_>,
 ) -> bool {
-    let (session, infos) = (scope.session, &mut scope.shared.temporary_infos);
+    let (session, infos) = (scope.session, &mut scope.vhost.temporary_infos);
     infos.remove(&(session, place.clone()));
     let was_there = scope.jms.temporaries.remove(session, place);
     if was_there {

@@ -45,7 +45,7 @@ impl Forwarder {
             return Ok(());
         };
         let (place, session) = (demand.key.place(), scope.session);
-        let routes = &mut scope.shared.networks.routes;
+        let routes = &mut scope.vhost.networks.routes;
         routes.add(demand, session, number, scope.cx.now);
         let queues = match place.kind.is_topic() {
             true => {
@@ -194,7 +194,7 @@ impl Forwarder {
         if place.kind == DestinationKind::Topic {
             return Err(reason);
         }
-        if let (Some(_), Some(link)) = (refusal, scope.shared.networks.link(scope.session)) {
+        if let (Some(_), Some(link)) = (refusal, scope.vhost.networks.link(scope.session)) {
             link.status.reason = Some(reason);
         }
         Ok(())

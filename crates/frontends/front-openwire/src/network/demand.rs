@@ -182,7 +182,7 @@ impl Forwarder {
             true => Ok(()),
             false => scope.authorize_first_use(place),
         });
-        if let (Err(error), Some(link)) = (&permitted, scope.shared.networks.link(scope.session)) {
+        if let (Err(error), Some(link)) = (&permitted, scope.vhost.networks.link(scope.session)) {
             link.status.reason = Some(quoted(&error.message));
         }
         permitted.is_ok()
@@ -347,7 +347,7 @@ impl Forwarder {
             let name = self.subscription(number, &demand, scope.session).into();
             let deletion = deletion(name, DeleteCondition::default(), scope.cx);
             if let Err(forbidden) = scope.ask_and_wait((OpenwireToken::Continue, 0), deletion)
-                && let Some(link) = scope.shared.networks.link(scope.session)
+                && let Some(link) = scope.vhost.networks.link(scope.session)
             {
                 link.status.reason = Some(quoted(&forbidden.to_string()));
             }
@@ -381,7 +381,7 @@ impl Forwarder {
         for consumer in parts.flat_map(|it| [it.consumer].into_iter().chain(it.replay)) {
             self.detach(consumer, scope);
         }
-        let routes = &mut scope.shared.networks.routes;
+        let routes = &mut scope.vhost.networks.routes;
         routes.remove(demand, scope.session, number);
         let id = demand.info.consumer_id.clone().unwrap_or_default();
         let advisory = scope.jms.count_consumer(place, -1);

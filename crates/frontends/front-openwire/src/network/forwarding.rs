@@ -227,7 +227,7 @@ impl Forwarder {
             settle_delivery(delivery, DeliveryOutcome::ReleaseUntouched, scope);
             return Ok(());
         };
-        if let Some(link) = scope.shared.networks.link(scope.session)
+        if let Some(link) = scope.vhost.networks.link(scope.session)
             && link.skips_refused
             && link.refused == Some(delivery.message)
         {
@@ -263,7 +263,7 @@ impl Forwarder {
         if let Some(departure) = self.departure(demand, scope) {
             departure.mark(&mut message);
         }
-        let routes = &scope.shared.networks.routes;
+        let routes = &scope.vhost.networks.routes;
         if is_topic && (is_excluded || routes.has_other_way(demand, scope.session, &message)) {
             self.settle(delivery, DeliveryOutcome::Accept, scope);
             return Ok(());
@@ -411,10 +411,10 @@ impl Forwarder {
         self.finish(&sent, &DeliveryOutcome::Accept, scope);
         scope.totals().clients.deliveries.acknowledged += 1;
         if scope.cx.topology.queue_by_id(sent.delivery.queue).is_some() {
-            let forwarded = Arc::make_mut(&mut scope.shared.networks.forwarded);
+            let forwarded = Arc::make_mut(&mut scope.vhost.networks.forwarded);
             *forwarded.entry(sent.delivery.queue).or_default() += 1;
         }
-        let (networks, message) = (&mut scope.shared.networks, sent.delivery.message);
+        let (networks, message) = (&mut scope.vhost.networks, sent.delivery.message);
         networks.count_forwarded(scope.session, sent.body_bytes);
         if let Some(link) = networks.link(scope.session)
             && link.refused.take_if(|it| *it == message).is_some()
@@ -436,7 +436,7 @@ impl Forwarder {
         match self.window.remove(&command) {
             Some(sent) if sent.is_temporary && is_missing => {
                 self.finish(&sent, &DeliveryOutcome::Discard, scope);
-                if let Some(link) = scope.shared.networks.link(sent.delivery.session) {
+                if let Some(link) = scope.vhost.networks.link(sent.delivery.session) {
                     link.status.counters.unroutable += 1;
                 }
                 return Ok(());
@@ -483,7 +483,7 @@ fn note_refused(delivery: &Delivery, scope: &mut OpenwireScope<'_, '_>) {
     let message = delivery.message;
     let queue = scope.cx.topology.queue_by_id(delivery.queue);
     let queue = quoted(queue.map_or("", |queue| &queue.spec.name));
-    if let Some(link) = scope.shared.networks.link(delivery.session) {
+    if let Some(link) = scope.vhost.networks.link(delivery.session) {
         link.skips_refused &= link.refused.replace(message) == Some(message);
         link.status.refused_message =
             Some(format!("message {} of queue {queue}", message.as_u64()));

@@ -51,7 +51,7 @@ impl OpenwireConnection {
         };
         let remote = scope.client.peer().remote;
         let link = format!("from {} at {remote}", peer.name);
-        let (networks, bridge) = (&mut scope.shared.networks, quoted(&peer.options.name));
+        let (networks, bridge) = (&mut scope.vhost.networks, quoted(&peer.options.name));
         networks.accept(scope.session, (&bridge, &link), remote, scope.cx);
         if peer.is_duplex {
             scope.cx.connections.core_mut().set_duplex(scope.session);
@@ -74,7 +74,7 @@ impl OpenwireConnection {
         if peer.id.value == *ours.broker_id {
             return Err("the peer is this broker".into());
         }
-        let sessions = scope.shared.networks.bridge_sessions().into_iter();
+        let sessions = scope.vhost.networks.bridge_sessions().into_iter();
         let mut others = sessions.filter_map(|it| scope.others.get(it)?.wire.network.as_ref());
         if others.any(|other| other.is_same_bridge(peer)) {
             return Err(format!(
@@ -111,7 +111,7 @@ impl OpenwireConnection {
         let Some(peer) = &scope.wire.network else {
             return;
         };
-        let sessions = scope.shared.networks.bridge_sessions().into_iter();
+        let sessions = scope.vhost.networks.bridge_sessions().into_iter();
         let mut others = sessions.filter_map(|it| scope.others.get(it)?.wire.network.as_ref());
         // The bridge of a migration names no subscription after a broker, and sends no client to the source.
         let is_connector = !peer.is_migration_source();
@@ -125,7 +125,7 @@ impl OpenwireConnection {
                 peer.name
             ));
         }
-        scope.shared.networks.started(scope.session, scope.cx);
+        scope.vhost.networks.started(scope.session, scope.cx);
         // Clients give their passwords to a listed broker, so a user with limited rights cannot list one.
         let everything = JmsObject::Queue(">");
         let is_trusted =
@@ -134,10 +134,12 @@ impl OpenwireConnection {
             && is_connector
             && (peer.is_dialled || peer.is_duplex && is_trusted())
         {
-            scope
-                .shared
-                .cluster_clients
-                .add_peer(scope.session, &peer.name, url);
+            scope.shared.cluster_clients.add_peer(
+                scope.session,
+                scope.client.namespace,
+                &peer.name,
+                url,
+            );
         }
         let lists_subscriptions =
             is_connector && peer.options.sync_durable_subs && (peer.is_duplex || !peer.is_dialled);
@@ -289,7 +291,7 @@ pub(crate) fn admit_peer(
         let other = other.filter(|it| it.client.is_user(user.id()));
         (other.and_then(|it| it.wire.network.as_ref())).is_some_and(|it| it.is_same_bridge(peer))
     };
-    let mut sessions = scope.shared.networks.bridge_sessions().into_iter();
+    let mut sessions = scope.vhost.networks.bridge_sessions().into_iter();
     if let Some(old) = sessions.find(is_older) {
         replace(old, scope);
     }

@@ -24,7 +24,7 @@ use super::topic_routes::TopicRoutes;
 use super::{NetworkPeer, PeerUrl};
 use crate::limits::HANDSHAKE_MS;
 
-/// What the bridges of a lead share.
+/// What the bridges of a virtual host share.
 #[derive(Default)]
 pub(crate) struct Networks {
     settings: NetworkSettings,
@@ -100,10 +100,25 @@ fn link_id(bridge: &str, link: &str, cx: &Context<'_>) -> LinkId {
     }
 }
 
+impl NetworkSettings {
+    pub(crate) fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        let announced = self.discovery.iter().cloned();
+        let mut groups = Vec::from_iter(announced.map(|it| (it, DiscoveryRole::Announces)));
+        for connector in &self.connectors {
+            if let ConnectorPeers::Discovered(group) = &connector.peers {
+                let listened = (group.clone(), DiscoveryRole::Listens);
+                groups.retain(|known| *known != listened);
+                groups.push(listened);
+            }
+        }
+        groups
+    }
+}
+
 impl Networks {
-    pub fn new(settings: &NetworkSettings) -> Networks {
+    pub fn new(settings: NetworkSettings) -> Networks {
         Networks {
-            settings: settings.clone(),
+            settings,
             must_check: true,
             ..Networks::default()
         }
@@ -122,19 +137,6 @@ impl Networks {
     /// A connector may have been paused or resumed, the hold released, or a migration or its creator changed.
     pub fn parameters_changed(&mut self) {
         self.must_check = true;
-    }
-
-    pub fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
-        let announced = self.settings.discovery.iter().cloned();
-        let mut groups = Vec::from_iter(announced.map(|it| (it, DiscoveryRole::Announces)));
-        for connector in &self.settings.connectors {
-            if let ConnectorPeers::Discovered(group) = &connector.peers {
-                let listened = (group.clone(), DiscoveryRole::Listens);
-                groups.retain(|known| *known != listened);
-                groups.push(listened);
-            }
-        }
-        groups
     }
 
     pub fn peers_discovered(
@@ -260,7 +262,7 @@ impl Networks {
         }
     }
 
-    pub(super) fn bridge_sessions(&self) -> Vec<SessionId> {
+    pub fn bridge_sessions(&self) -> Vec<SessionId> {
         self.sessions.keys().copied().collect()
     }
 
@@ -269,6 +271,10 @@ impl Networks {
         if self.forwarded.contains_key(&queue) {
             Arc::make_mut(&mut self.forwarded).remove(&queue);
         }
+    }
+
+    pub fn has_links(&self) -> bool {
+        !self.links.is_empty()
     }
 
     pub fn has_bridges(&self) -> bool {

@@ -97,22 +97,22 @@ impl CoordinatorScope<'_, '_> {
     /// Must be called with each tick.
     pub fn sweep_networks(&mut self) {
         let now = self.cx.now;
-        while let Some((session, base)) = self.shared.networks.migration.take_due_close(now) {
+        while let Some((session, base)) = self.vhost.networks.migration.take_due_close(now) {
             self.with_other(session, |_, scope| scope.settle_then_respond(base));
         }
-        let next_sweep = &mut self.shared.networks.local.next_sweep;
+        let next_sweep = &mut self.vhost.networks.local.next_sweep;
         if next_sweep.take_if(|at| *at <= now).is_none() {
             return;
         }
-        if !self.shared.networks.has_bridges() {
+        if !self.vhost.networks.has_bridges() {
             self.advise_demand(BTreeSet::new());
-            self.shared.networks.local = LocalDemand::default();
+            self.vhost.networks.local = LocalDemand::default();
             return;
         }
         self.follow_bindings();
         let (mut bridged, mut served) = (BTreeMap::new(), BTreeMap::<QueueId, u32>::new());
-        let mut objects = self.cx.topology.queue_count();
-        for ServedConnection { connection, .. } in self.others.iter() {
+        let mut objects = self.cx.names.queue_count();
+        for ServedConnection { connection, .. } in self.vhost.connections(self.others) {
             objects += 1 + connection.consumers.len();
             let forwarder = connection.forwarder.iter();
             for (queue, hops) in forwarder.flat_map(|it| it.demands.consumed_queues()) {
@@ -129,7 +129,7 @@ impl CoordinatorScope<'_, '_> {
                 *served.entry(part.queue).or_default() += 1;
             }
         }
-        for (place, _) in self.shared.foreign_clients.consumers() {
+        for (place, _) in self.vhost.foreign_clients.consumers() {
             objects += 1;
             if let Some(queue) = self.cx.names.queue(&place.name)
                 && !place.kind.is_topic()
@@ -137,11 +137,11 @@ impl CoordinatorScope<'_, '_> {
                 *served.entry(queue.id).or_default() += 1;
             }
         }
-        let mut wanted = self.shared.networks.local.bound_topics.clone();
-        if self.shared.networks.migration.mode().is_some() {
-            self.shared.networks.migration.settle(self.cx);
+        let mut wanted = self.vhost.networks.local.bound_topics.clone();
+        if self.vhost.networks.migration.mode().is_some() {
+            self.vhost.networks.migration.settle(self.cx);
             // The source keeps no subscription for those that exist only here, so their demand must not pause.
-            let all = self.shared.networks.local.subscriptions.iter();
+            let all = self.vhost.networks.local.subscriptions.iter();
             let own = all.filter(|((client, name), _)| {
                 !is_fed_by_source(&subscription_queue(client, name), self.cx)
             });
@@ -149,7 +149,7 @@ impl CoordinatorScope<'_, '_> {
         }
         for queue in self.cx.names.queues().filter(|it| is_followed(&it.spec)) {
             let consumers = (self.cx.queue_report)(queue.id).map_or(0, |it| it.status.consumers);
-            let migration = &mut self.shared.networks.migration;
+            let migration = &mut self.vhost.networks.migration;
             if consumers > 0
                 && migration.mode().is_some()
                 && self.cx.topology.subscribes_by_name(&queue.spec.name)
@@ -164,19 +164,19 @@ impl CoordinatorScope<'_, '_> {
             }
         }
         self.advise_demand(wanted);
-        for session in self.shared.networks.bridge_sessions() {
+        for session in self.vhost.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
                 if let Some(forwarder) = &mut connection.forwarder {
                     forwarder.sweep(&bridged, scope);
                 }
             });
         }
-        self.shared.networks.local.next_sweep =
+        self.vhost.networks.local.next_sweep =
             Some(now.plus(SWEEP_MS + (objects / OBJECTS_PER_MS) as u64));
     }
 
     fn follow_bindings(&mut self) {
-        let local = &mut self.shared.networks.local;
+        let local = &mut self.vhost.networks.local;
         if local.version.replace(self.cx.topology.version()) == Some(self.cx.topology.version()) {
             return;
         }
@@ -186,11 +186,13 @@ impl CoordinatorScope<'_, '_> {
         ended.retain(|key, _| !local.subscriptions.contains_key(key));
         for ((client, name), topics) in ended {
             // A bridge advises its subscription before the binding is logged.
-            let is_wanted = (self.others.iter())
+            let is_wanted = self
+                .vhost
+                .connections(self.others)
                 .flat_map(|it| &it.connection.forwarder)
                 .any(|it| it.wants_subscription(&client, &name));
             if is_wanted {
-                let local = &mut self.shared.networks.local;
+                let local = &mut self.vhost.networks.local;
                 local.subscriptions.insert((client, name), topics);
                 continue;
             }
@@ -200,7 +202,7 @@ impl CoordinatorScope<'_, '_> {
     }
 
     fn advise_demand(&mut self, wanted: BTreeSet<DestinationName>) {
-        let mut gone = std::mem::take(&mut self.shared.networks.local.advised);
+        let mut gone = std::mem::take(&mut self.vhost.networks.local.advised);
         for place in wanted {
             let info = gone.remove(&place).unwrap_or_else(|| {
                 let info = ConsumerInfo {
@@ -215,7 +217,7 @@ impl CoordinatorScope<'_, '_> {
                 self.advise_all(advisory.map(|it| OpenwireAdvisory::of_consumer(it, &info)));
                 info
             });
-            self.shared.networks.local.advised.insert(place, info);
+            self.vhost.networks.local.advised.insert(place, info);
         }
         for (place, info) in gone {
             let id = info.consumer_id.unwrap_or_default();
@@ -226,7 +228,7 @@ impl CoordinatorScope<'_, '_> {
 
     /// A queue that wildcards match was created.
     pub fn bridges_follow(&mut self, queue: QueueId, name: &std::sync::Arc<str>) {
-        for session in self.shared.networks.bridge_sessions() {
+        for session in self.vhost.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
                 connection.with_forwarder(scope, |it, _, scope| it.follow(queue, name, scope));
             });

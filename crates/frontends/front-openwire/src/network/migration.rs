@@ -141,7 +141,7 @@ impl MigrationNetwork {
     /// Returns whether the response to the removal of a connection is delayed. Its client may connect to the source
     /// next, which refuses a client id that the relay still has.
     pub fn delays_close(base: BaseCommand, scope: &mut OpenwireScope<'_, '_>) -> bool {
-        let (it, session) = (&mut scope.shared.networks.migration, scope.session);
+        let (it, session) = (&mut scope.vhost.networks.migration, scope.session);
         let is_delayed = scope.client.has_held_subscription && base.response_required;
         if is_delayed {
             let due = scope.cx.now.plus(CLOSE_MS);
@@ -251,7 +251,7 @@ fn change_all(changes: Vec<TopologyChange>, cx: &mut Context<'_>) {
 impl Forwarder {
     /// The mode of the migration, if this is its bridge.
     pub(super) fn migration_mode(&self, scope: &OpenwireScope<'_, '_>) -> Option<NetworkMode> {
-        (scope.shared.networks.migration.mode()).filter(|_| self.is_migration)
+        (scope.vhost.networks.migration.mode()).filter(|_| self.is_migration)
     }
 
     /// Holds the subscription of a consumer at the source. Returns whether the consumer is demand.

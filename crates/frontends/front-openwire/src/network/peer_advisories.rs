@@ -240,7 +240,7 @@ impl Forwarder {
             let (temporaries, user) = (&scope.jms.temporaries, scope.client.user());
             if !scope.cx.topology.subscribes_by_name(&place.name)
                 && !scope
-                    .shared
+                    .vhost
                     .temporary_infos
                     .contains_key(&(session, place.clone()))
                 && let Ok(Some(creation)) = temporaries.prepare(session, &user, &place, scope.cx)

@@ -18,8 +18,8 @@ impl OpenwireFrontend {
         count_max: usize,
     ) -> Vec<LinkStatus> {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let links = &self.shared.networks.links;
-        let links = links.range::<LinkId, _>((from, Bound::Unbounded));
+        let all = self.vhosts.all.values().map(|vhost| &vhost.networks.links);
+        let links = all.flat_map(|links| links.range::<LinkId, _>((from, Bound::Unbounded)));
         let report = |(_, link): (_, &NetworkLink)| {
             let mut status = link.status.clone();
             let connection = link.session.and_then(|it| self.shell.get(it));
@@ -33,7 +33,11 @@ impl OpenwireFrontend {
 
     /// One for each pair of a queue and a bridge that consumes it.
     pub(crate) fn demand_for(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
-        let sessions = self.shared.networks.bridge_sessions().into_iter();
+        let sessions = self
+            .vhosts
+            .all
+            .values()
+            .flat_map(|it| it.networks.bridge_sessions());
         let forwarders =
             sessions.filter_map(|it| self.shell.get(it)?.connection.forwarder.as_ref());
         let mut reports = Vec::new();

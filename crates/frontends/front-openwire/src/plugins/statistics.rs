@@ -30,6 +30,7 @@ use crate::coordinator::OpenwireCoordinator;
 use crate::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
 use crate::produce::sessions::OpenwireSessions;
 use crate::transaction::transactions::OpenwireTransactions;
+use crate::vhost::OpenwireVhost;
 use crate::wire::codec::encoded_map;
 use crate::wire::scope::OpenwireScope;
 use crate::wire::token::OpenwireToken;
@@ -46,6 +47,7 @@ const REFUSED_PROPERTIES: [&str; 2] = [
 struct StatisticsScope<'a, 'c> {
     cx: &'a Context<'c>,
     shared: &'a OpenwireCoordinator,
+    vhost: &'a OpenwireVhost,
     jms: &'a JmsState,
     others: &'a Shell<ServedConnection>,
     /// The connection that asks, if this front end has it.
@@ -87,6 +89,7 @@ impl<'a, 'c> StatisticsScope<'a, 'c> {
         StatisticsScope {
             cx: &*scope.cx,
             shared: &*scope.shared,
+            vhost: &*scope.vhost,
             jms: &*scope.jms,
             others: &*scope.others,
             own: Some((&*scope.client, sessions, consumers)),
@@ -96,7 +99,7 @@ impl<'a, 'c> StatisticsScope<'a, 'c> {
     }
 
     fn connections(&self) -> Vec<ConnectionParts<'a>> {
-        let others = self.others.iter();
+        let others = self.vhost.connections(self.others);
         let others = others.map(|it| {
             (
                 &it.client,
@@ -275,6 +278,7 @@ impl CoordinatorScope<'_, '_> {
         let scope = StatisticsScope {
             cx: &*self.cx,
             shared: &*self.shared,
+            vhost: &*self.vhost,
             jms: &*self.jms,
             others: &*self.others,
             own: None,
@@ -327,13 +331,13 @@ fn statistics(
 }
 
 fn broker_statistics(scope: &StatisticsScope<'_, '_>) -> Result<StatisticsReply, OpenwireError> {
-    check_queue_count(scope.cx.topology.queue_count())?;
+    check_queue_count(scope.cx.names.queue_count())?;
     let sums = QueueSums::of(scope.cx.names.queues().map(|queue| queue.id), scope.cx);
     let connections = scope.connections().into_iter();
     let producers = connections.map(|(_, sessions, _)| sessions.producers().count() as u64);
     let mut reply = StatisticsReply::new(scope);
     reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
-    reply.add_enqueue_times(scope.shared.enqueue_times.total);
+    reply.add_enqueue_times(scope.vhost.enqueue_times.total);
     let memory = scope.shared.memory;
     let (used, limit) = (memory.resident_bytes, memory.bytes_max.unwrap_or(0));
     reply.add_usage("memory", used, limit);
@@ -383,7 +387,7 @@ fn matching_destinations(
         let queue = names.queue(&wanted.name);
         return Ok(queue.map(|_| wanted.clone()).into_iter().collect());
     }
-    check_queue_count(scope.cx.topology.queue_count())?;
+    check_queue_count(scope.cx.names.queue_count())?;
     let place = |name: &str| {
         wildcard::matches(&wanted.name, name).then(|| DestinationName::new(wanted.kind, name))
     };
@@ -449,7 +453,7 @@ fn destination_statistics(
     reply.add_counts(&sums, enqueued, producers);
     let (used, limit) = memory_of(place, &queues, scope);
     reply.add_usage("memory", used, limit);
-    reply.add_enqueue_times(scope.shared.enqueue_times.of(queues));
+    reply.add_enqueue_times(scope.vhost.enqueue_times.of(queues));
     reply
 }
 
@@ -539,7 +543,7 @@ fn subscription_statistics(
                 is_slow: it.window.prefetch() > 0 && it.room() == 0,
             })
         });
-    let all = own.chain(scope.shared.foreign_clients.counted());
+    let all = own.chain(scope.vhost.foreign_clients.counted());
     let consumers = within_limit(all.filter(is_shown))?;
     Ok(Vec::from_iter(
         consumers.iter().map(|it| consumer_statistics(it, scope)),

@@ -143,11 +143,10 @@ impl PreparedMessage {
         routing.destinations.clear();
         let order = self.group.as_deref().map_or(Order::Free, Order::Key);
         (routing.chooser).add_destinations(route, topology, None, order, &mut routing.destinations);
-        if place.kind == DestinationKind::Topic && scope.shared.networks.migration.mode().is_some()
-        {
+        if place.kind == DestinationKind::Topic && scope.vhost.networks.migration.mode().is_some() {
             let is_inbound =
                 (scope.wire.network.as_ref()).is_some_and(|it| it.is_migration_source());
-            (scope.shared.networks.migration).leave_to_source(
+            (scope.vhost.networks.migration).leave_to_source(
                 &mut routing.destinations,
                 is_inbound,
                 scope.cx,

@@ -32,7 +32,7 @@ impl OpenwireSessions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> CommandResult {
         if let Some(peer) = &mut scope.wire.network
-            && peer.is_repeat(message, scope.session, &mut scope.shared.networks, scope.cx)
+            && peer.is_repeat(message, scope.session, &mut scope.vhost.networks, scope.cx)
         {
             return scope.complete(message.base);
         }
@@ -93,7 +93,7 @@ impl OpenwireSessions {
         self.acknowledge_window(message, scope);
         // A message of a bridge is otherwise counted with its response.
         if is_broker && !message.base.response_required {
-            (scope.shared.networks).count_forwarded(scope.session, body_bytes(message));
+            (scope.vhost.networks).count_forwarded(scope.session, body_bytes(message));
         }
         Ok(CommandProgress::Done)
     }

@@ -2,7 +2,6 @@
 
 use declarations::activemq::error::OpenwireError;
 use formats::convert::from_openwire::STOMP_CONNECTION;
-use gateway::frontend::Context;
 use openwire::{ConnectionId, ConnectionInfo, JavaString, OpenwireCommand};
 use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
 
@@ -41,7 +40,9 @@ impl StompConnection {
             None => StompHeartBeats { sends_ms, wants_ms },
         };
         let beats = asked.answer(HEART_BEAT_MS_MIN);
-        check_host(frame.header("host"), scope.cx)?;
+        // ActiveMQ's clients send the name of the machine. One that names a virtual host expects to work there.
+        let is_vhost = |host: &&str| *host != "/" && scope.cx.topology.namespace(host).is_some();
+        scope.client.expected_vhost = frame.header("host").filter(is_vhost).map(Box::from);
         if self.id.is_empty() {
             self.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
         }
@@ -80,17 +81,5 @@ impl StompConnection {
         connected.optional("receipt-id", request);
         connected.body(b"");
         Ok(CommandProgress::Done)
-    }
-}
-
-/// ActiveMQ's clients send the name of the machine. One that names another virtual host expects to work there.
-fn check_host(host: Option<&str>, cx: &Context<'_>) -> Result<(), OpenwireError> {
-    let served = cx.topology.namespace_name(cx.names.namespace());
-    let other = host.filter(|host| !["/", served].contains(host));
-    match other.filter(|host| cx.topology.namespace(host).is_some()) {
-        None => Ok(()),
-        Some(host) => Err(OpenwireError::jms(format!(
-            "Virtual host '{host}' needs RabbitMQ's dialect: see listeners.stomp_dialect"
-        ))),
     }
 }

@@ -22,9 +22,10 @@ use std::sync::Arc;
 
 use broker::command_batch::{BranchCommand, BranchDecider, BranchPreparation};
 use broker::event::BranchReport;
-use broker::id::{Position, QueueId, Token};
+use broker::id::{NamespaceId, Position, QueueId, Token};
 use broker::refusal::Refusal;
 use broker::shard_state::TransactionDecision;
+use declarations::activemq::branch::{parts, stored_name};
 use declarations::activemq::error::{OpenwireError, XaErrorCode};
 use gateway::frontend::Context;
 use gateway::guard::Exception;
@@ -110,6 +111,11 @@ fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool
     send.retain.is_some() || scope.jms.policy_steps.publishing
 }
 
+/// What the stored names of this connection's branches say.
+fn stored_namespace(scope: &OpenwireScope<'_, '_>) -> Option<NamespaceId> {
+    (!scope.vhost.is_default).then_some(scope.client.namespace)
+}
+
 fn rolled_back(id: &TransactionId) -> OpenwireError {
     let text = format!("Transaction '{id}' has been rolled back");
     OpenwireError::xa(XaErrorCode::RolledBack, text)
@@ -156,7 +162,7 @@ impl OpenwireTransactions {
     ) -> CommandResult {
         let name = branch_name(xid)?;
         let id = &TransactionId::Xa(xid.clone());
-        let is_active = scope.shared.branches.is_active(&name, scope);
+        let is_active = scope.vhost.branches.is_active(&name, scope);
         let stores = matches!(
             step,
             TransactionStep::Prepare | TransactionStep::CommitOnePhase
@@ -166,7 +172,7 @@ impl OpenwireTransactions {
         }
         // A client does not wait for the answer to BEGIN, so END must fail, too.
         let joins = matches!(step, TransactionStep::Begin | TransactionStep::End);
-        if joins && !is_active && scope.shared.branches.is_taken(&name) {
+        if joins && !is_active && scope.vhost.branches.is_taken(&name) {
             let text = format!("Transaction '{id}' belongs to another user");
             return Err(OpenwireError::xa(XaErrorCode::Duplicate, text));
         }
@@ -241,7 +247,7 @@ impl OpenwireTransactions {
     ) -> Result<(), OpenwireError> {
         let decide = BranchCommand::Decide {
             token: self.xa.next_token(),
-            name,
+            name: stored_name(name, stored_namespace(scope)),
             by: BranchDecider::Owner(scope.client.user()),
             decision,
         };
@@ -284,7 +290,7 @@ impl OpenwireTransactions {
             ])
         });
         let preparation = BranchPreparation {
-            name,
+            name: stored_name(name, stored_namespace(scope)),
             user: scope.client.user(),
             fingerprint,
             is_reconnected: info.failover_reconnect,
@@ -517,6 +523,10 @@ impl OpenwireTransactions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
         let (_, number) = OpenwireToken::of(token);
+        let own = branches
+            .iter()
+            .filter(|it| parts(&it.name).1 == stored_namespace(scope));
+        let branches = &Vec::from_iter(own.cloned())[..];
         let (rights, cx) = (scope.client.rights(), &*scope.cx);
         if rights.must_wait(cx, |_| {
             let visible = rights.visible_branches(branches, cx);
@@ -533,7 +543,9 @@ impl OpenwireTransactions {
         match (self.xa.pending.get(&number), &visible[..]) {
             (Some(&XaRequest::Recover(base)), _) => {
                 self.xa.pending.remove(&number);
-                let xids = visible.iter().filter_map(|branch| xid_of(&branch.name));
+                let xids = visible
+                    .iter()
+                    .filter_map(|branch| xid_of(parts(&branch.name).0));
                 let ids = xids.map(|xid| OpenwireIdentity::Transaction(TransactionId::Xa(xid)));
                 let response = DataArrayResponse::to(
                     base.command_id,

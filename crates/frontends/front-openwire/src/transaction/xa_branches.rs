@@ -81,7 +81,7 @@ impl OpenwireTransactions {
         name: Arc<str>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
-        let branches = &mut scope.shared.branches.by_name;
+        let branches = &mut scope.vhost.branches.by_name;
         if let Err(failure) = self.begin(id) {
             // The client does not wait for this error.
             if let Some(branch) = branches.get_mut(&name) {
@@ -109,7 +109,7 @@ impl OpenwireTransactions {
             .iter()
             .map(|it| it.record.len() + SEND_BYTES);
         scope.cx.admit_memory(scope.session, bytes.sum())?;
-        let branches = &mut scope.shared.branches;
+        let branches = &mut scope.vhost.branches;
         let arrival = branches.arrivals;
         branches.arrivals += copies.as_ref().len() as u64;
         let branch = match id {
@@ -131,7 +131,7 @@ impl OpenwireTransactions {
     pub fn end_transactions(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         let is_orderly = scope.wire.lifecycle.phase() == OpenwirePhase::Removed;
         for (name, part) in self.end_all() {
-            let Some(mut branch) = scope.shared.branches.by_name.remove(&name) else {
+            let Some(mut branch) = scope.vhost.branches.by_name.remove(&name) else {
                 continue;
             };
             branch.sessions.remove(&scope.session);
@@ -145,7 +145,7 @@ impl OpenwireTransactions {
                 });
             }
             branch.is_incomplete |= !is_kept;
-            scope.shared.branches.by_name.insert(name, branch);
+            scope.vhost.branches.by_name.insert(name, branch);
         }
     }
 
@@ -156,7 +156,7 @@ impl OpenwireTransactions {
         name: &str,
         scope: &OpenwireScope<'_, '_>,
     ) -> Option<Arc<str>> {
-        let branch = scope.shared.branches.usable(name, scope)?;
+        let branch = scope.vhost.branches.usable(name, scope)?;
         branch.sessions.iter().find_map(|session| {
             let other = scope.others.get(*session);
             let transactions = other.map_or(self, |it| &it.connection.transactions);
@@ -172,8 +172,8 @@ impl OpenwireTransactions {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Option<EndedBranch> {
-        scope.shared.branches.usable(name, scope)?;
-        let branch = scope.shared.branches.by_name.remove(name)?;
+        scope.vhost.branches.usable(name, scope)?;
+        let branch = scope.vhost.branches.by_name.remove(name)?;
         let mut ended = EndedBranch {
             parts: Vec::new(),
             is_rollback_only: branch.is_incomplete,

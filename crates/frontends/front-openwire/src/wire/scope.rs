@@ -25,6 +25,7 @@ use crate::connection::OpenwireConnection;
 use crate::connection::client::OpenwireClientInfo;
 use crate::connection::connections::{CoordinatorScope, ServedConnection};
 use crate::coordinator::{OpenwireCoordinator, ProtocolCounters};
+use crate::vhost::OpenwireVhost;
 
 pub(crate) struct OpenwireScope<'a, 'c> {
     pub session: SessionId,
@@ -32,8 +33,9 @@ pub(crate) struct OpenwireScope<'a, 'c> {
     pub wire: &'a mut ClientWire,
     pub cx: &'a mut Context<'c>,
     pub shared: &'a mut OpenwireCoordinator,
+    pub vhost: &'a mut OpenwireVhost,
     pub jms: &'a mut JmsState,
-    /// All connections but the current one.
+    /// The connections of all virtual hosts, but the current one.
     pub others: &'a mut Shell<ServedConnection>,
 }
 
@@ -57,7 +59,7 @@ impl OpenwireScope<'_, '_> {
             return;
         }
         if let Some(peer) = &mut self.wire.network {
-            let networks = &mut self.shared.networks;
+            let networks = &mut self.vhost.networks;
             peer.remember_stored(base.command_id, self.session, networks, self.cx.now);
         }
         self.send(&OpenwireCommand::Response(Response::to(base.command_id)));
@@ -137,7 +139,7 @@ impl OpenwireScope<'_, '_> {
 
     /// Closes the connection at once. If it is a bridge, the broker that has dialled it tries again.
     pub fn abort(&mut self, reason: &str) {
-        self.shared.networks.note_failure(self.session, reason);
+        self.vhost.networks.note_failure(self.session, reason);
         self.end_connection(reason, CloseMode::Now);
     }
 
@@ -236,7 +238,7 @@ impl OpenwireScope<'_, '_> {
         (self.jms).authorize_first_use(place, self.client.rights(), self.cx)
     }
 
-    /// Runs `work` on another connection.
+    /// Runs `work` on another connection of the same virtual host.
     pub fn with_other(
         &mut self,
         session: SessionId,
@@ -245,6 +247,7 @@ impl OpenwireScope<'_, '_> {
         let mut scope = CoordinatorScope {
             cx: self.cx,
             shared: self.shared,
+            vhost: self.vhost,
             jms: self.jms,
             others: self.others,
         };

@@ -48,6 +48,15 @@ impl User {
         only.unwrap_or(default)
     }
 
+    /// For a protocol whose clients always send a name: an empty one names no virtual host, and there is no default.
+    pub fn named_or_chosen<'a>(&'a self, topology: &'a Topology, name: &'a str) -> &'a str {
+        if name.is_empty() {
+            self.choose_vhost(topology, name)
+        } else {
+            name
+        }
+    }
+
     /// The remedy for a client that may not enter the virtual host of [`User::choose_vhost`].
     pub fn home_hint(&self, topology: &Topology) -> String {
         let name = self.name();

@@ -246,7 +246,7 @@ impl Rights {
     /// Whoever may use a JMS queue creates it by that, unless ActiveMQ's authorization demands `admin`.
     fn check_first_use(&self, name: &str, cx: &Context<'_>) -> Result<(), Forbidden> {
         // The operator has named it as the target of a virtual destination.
-        if (cx.topology.missing_targets()).any(|(_, target)| **target == *name) {
+        if cx.topology.is_missing_target(cx.names.namespace(), name) {
             return Ok(());
         }
         let resource = Resource::Queue(name);

@@ -125,7 +125,7 @@ impl Exception {
                     command,
                     Command::Status { .. }
                         | Command::Measure { .. }
-                        | Command::WatchRemovals(_)
+                        | Command::WatchRemovals { .. }
                         | Command::WatchJobs { .. }
                         | Command::GuardJobs(_)
                 ) || matches!(

@@ -200,7 +200,7 @@ impl Rights {
             | Command::ListDelayed { .. }
             | Command::ListIdentities { .. }
             | Command::ScanDelayed { .. }
-            | Command::WatchRemovals(_)
+            | Command::WatchRemovals { .. }
             | Command::WatchJobs { .. }
             | Command::GuardJobs(_)
             | Command::Worker(_)

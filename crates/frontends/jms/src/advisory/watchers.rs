@@ -106,6 +106,10 @@ impl Watchers {
         !self.of(QUEUE).is_empty() && self.queues.insert(id, Arc::clone(name)).is_none()
     }
 
+    pub(crate) fn knows_queue(&self, id: QueueId) -> bool {
+        self.queues.contains_key(&id)
+    }
+
     /// Returns the name of a removed queue if its removal must be announced.
     pub(crate) fn remove_queue(&mut self, id: QueueId) -> Option<Arc<str>> {
         self.queues.remove(&id)

@@ -29,8 +29,8 @@ const DESTINATIONS_MAX: usize = 16_384;
 #[derive(Default)]
 pub(crate) struct MemoryUsage {
     destinations: HashMap<DestinationName, DestinationUsage>,
-    measurements: BTreeMap<u64, UsageMeasurement>,
-    last_measurement: u64,
+    measurements: BTreeMap<u32, UsageMeasurement>,
+    last_measurement: u32,
 }
 
 #[derive(Default)]
@@ -41,7 +41,7 @@ struct DestinationUsage {
     message_bytes: u64,
     full_until: Millis,
     /// The number of the measurement that has begun.
-    measurement: Option<u64>,
+    measurement: Option<u32>,
 }
 
 struct UsageMeasurement {
@@ -81,8 +81,8 @@ impl MemoryUsage {
             Some(_) | None => {}
         }
         let number = *usage.measurement.get_or_insert_with(|| {
-            self.last_measurement += 1;
-            let token = HousekeepingToken::Synced(self.last_measurement).token();
+            self.last_measurement = self.last_measurement.wrapping_add(1);
+            let token = HousekeepingToken::Synced(self.last_measurement).token(cx);
             cx.commands
                 .push(HOUSEKEEPING_SESSION, SessionCommand::Barrier { token });
             self.last_measurement
@@ -111,7 +111,7 @@ impl MemoryUsage {
     }
 
     /// The queue of a subscriber has this many ready messages.
-    pub fn note_pending(&mut self, number: u64, messages: u64) {
+    pub fn note_pending(&mut self, number: u32, messages: u64) {
         if let Some(measurement) = self.measurements.get_mut(&number) {
             measurement.pending_max = measurement.pending_max.max(messages);
         }
@@ -122,7 +122,7 @@ impl JmsState {
     /// The sends before a measurement are stored, so the broker is asked.
     pub(crate) fn measure(
         &self,
-        number: u64,
+        number: u32,
         listeners: impl Fn(&DestinationName) -> BTreeSet<QueueId>,
         cx: &mut Context<'_>,
     ) {
@@ -130,9 +130,9 @@ impl JmsState {
         else {
             return;
         };
-        let token = HousekeepingToken::Measured(number).token();
+        let token = HousekeepingToken::Measured(number).token(cx);
         if place.kind.is_topic() {
-            let token = HousekeepingToken::Pending(number).token();
+            let token = HousekeepingToken::Pending(number).token(cx);
             for queue in listeners(place) {
                 ask(Ask::Status { token, queue }, cx);
             }
@@ -148,7 +148,7 @@ impl JmsState {
     /// Ends a measurement. Returns the connections that have waited for it.
     pub(crate) fn measured(
         &mut self,
-        number: u64,
+        number: u32,
         answer: Option<CommandAnswer>,
         now: Millis,
     ) -> Vec<SessionId> {

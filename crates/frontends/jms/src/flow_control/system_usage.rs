@@ -1,6 +1,6 @@
-//! The limits of ActiveMQ's `systemUsage` for all waiting messages: the store for persistent ones, and temporary
-//! storage for the others. A message counts as its body and [`HEAD_BYTES`], once for each queue, and once for all
-//! subscriptions of a topic.
+//! The limits of ActiveMQ's `systemUsage` for all waiting messages of a virtual host: the store for persistent ones, and
+//! temporary storage for the others. A message counts as its body and [`HEAD_BYTES`], once for each queue, and once for
+//! all subscriptions of a topic.
 //!
 //! As in `memory_usage`, each send adds to an upper bound, and the queues are measured when that reaches a
 //! limit. They are also measured periodically, for what other protocols and the broker itself have added.
@@ -32,7 +32,7 @@ const QUEUES_PER_MS: u64 = 100;
 /// Between two log lines about a full store.
 const WARNING_MS: u64 = 30_000;
 /// The number in the token of the barrier with which a measurement begins. Those of queues are higher.
-const SYNCED: u64 = 0;
+const SYNCED: u32 = 0;
 
 /// In bytes; `None` is no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -190,7 +190,7 @@ impl SystemUsage {
     fn begin(&mut self, cx: &mut Context<'_>) -> &mut SystemMeasurement {
         let included = self.stores.each_ref().map(|usage| usage.added);
         self.measurement.get_or_insert_with(|| {
-            let token = HousekeepingToken::System(SYNCED).token();
+            let token = HousekeepingToken::System(SYNCED).token(cx);
             cx.commands
                 .push(HOUSEKEEPING_SESSION, SessionCommand::Barrier { token });
             SystemMeasurement {
@@ -221,8 +221,8 @@ impl SystemMeasurement {
                 })
             });
             let is_durable = queue.spec.is_declared_durable();
-            let number = SYNCED + 1 + 2 * group as u64 + u64::from(is_durable);
-            let (token, queue) = (HousekeepingToken::System(number).token(), queue.id);
+            let number = SYNCED + 1 + 2 * group as u32 + u32::from(is_durable);
+            let (token, queue) = (HousekeepingToken::System(number).token(cx), queue.id);
             ask(Ask::Measure { token, queue }, cx);
             self.unanswered += 1;
         }
@@ -230,7 +230,7 @@ impl SystemMeasurement {
     }
 
     /// `answer` is `None` for a queue that was deleted meanwhile.
-    fn note(&mut self, number: u64, answer: Option<CommandAnswer>) {
+    fn note(&mut self, number: u32, answer: Option<CommandAnswer>) {
         self.unanswered -= 1;
         let Some(CommandAnswer::Measured {
             messages,
@@ -257,7 +257,7 @@ impl JmsState {
     /// Handles an answer of the measurement. After the last one, returns the connections that have waited.
     pub(crate) fn system_measured(
         &mut self,
-        number: u64,
+        number: u32,
         answer: Option<CommandAnswer>,
         cx: &mut Context<'_>,
     ) -> Vec<SessionId> {

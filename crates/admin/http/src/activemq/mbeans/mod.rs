@@ -32,7 +32,6 @@ use broker::topology::{BindingTarget, Queue, Topology, TopologyScope};
 use control::lists::jms_topics;
 use control::queries::{self, Overview, SLICE_MAX};
 use declarations::activemq::names::{DEAD_LETTERS, SubscriptionQueue};
-use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, StoredRights};
 use gateway::report::ActivemqReport;
 use openwire::{Destination, DestinationKind};
@@ -264,7 +263,7 @@ impl Mbean {
 pub(super) struct MbeanServer<'r> {
     pub user: &'r ActivemqUser,
     pub topology: Topology,
-    /// The virtual host of OpenWire clients.
+    /// The virtual host that the user would enter over OpenWire.
     pub namespace: NamespaceId,
     pub broker: ActivemqReport,
     /// Of the messages in memory.
@@ -303,19 +302,20 @@ impl<'r> MbeanServer<'r> {
     ) -> Result<MbeanServer<'r>, JmxFailure> {
         let handle = &user.node.control.handle;
         let topology = handle.topology()?;
-        let namespace = queries::namespace_of(handle, Protocol::Openwire)?;
-        let may_enter = || user.login.rights(topology.scope(namespace)).is_admitted();
-        let is_admitted =
-            user.login.is_administrator() || user.login.is_management() && may_enter();
-        if !is_admitted {
-            let name = &user.login.name;
+        let namespace = super::namespace_of(&user.login, &user.node, &topology)?;
+        let is_admitted = |namespace: &NamespaceId| {
+            let may_enter = || user.login.rights(topology.scope(*namespace)).is_admitted();
+            user.login.is_administrator() || user.login.is_management() && may_enter()
+        };
+        let Some(namespace) = namespace.filter(is_admitted) else {
+            let (name, hint) = (&user.login.name, user.login.identity.home_hint(&topology));
             let text = format!(
                 "user \"{name}\" needs the tag \"management\" and access to the virtual host of \
-                 ActiveMQ's clients"
+                 ActiveMQ's clients; {hint}"
             );
             return Err(JmxFailure::forbidden(text));
-        }
-        let (broker, held_bytes) = queries::activemq_report(handle)?;
+        };
+        let (broker, held_bytes) = queries::activemq_report_in(handle, namespace)?;
         Ok(MbeanServer {
             user,
             topology,

@@ -40,12 +40,15 @@ pub(super) static ATTRIBUTES: [Attribute<StoreMbean>; 2] = [
 
 /// In KahaDB's form. A branch has one count for all its destinations, so they are `*`.
 fn transactions(_: &StoreMbean, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
-    let branches = control::transactions::prepared(&server.user.node.control.handle)?;
+    let handle = &server.user.node.control.handle;
+    let branches = control::transactions::prepared_in(handle, server.namespace)?;
     server.budget.spend(branches.len() * NAME_STEPS)?;
     let entry = |it: &BranchReport| {
         format!(
             "null;{};\n*+{},-{};",
-            it.name, it.sends, it.acknowledgements
+            declarations::activemq::branch::parts(&it.name).0,
+            it.sends,
+            it.acknowledgements
         )
     };
     let entries = Vec::from_iter(branches.iter().map(entry));
