@@ -35,7 +35,7 @@ use cli::output::count;
 use serde_json::{Value, json};
 
 use crate::plan::check::CountCheck;
-use crate::plan::consent::{Objections, QueueRisk, StartRisk};
+use crate::plan::consent::QueueRisk;
 use crate::plan::gauge::{SourceGauge, SourceMeasure};
 use crate::plan::leftover::Leftover;
 use crate::plan::moves::{Migration, QueueMove, local_uri};
@@ -126,15 +126,10 @@ impl MigrationSource for ActivemqSource {
         };
         if let Some(vhost) = &own_place {
             survey.definitions["vhosts"] = json!([{ "name": vhost }]);
-            let mut objections = Objections::new(request.accepted);
-            objections.add(
-                StartRisk::UnreachableVhost,
-                "only the clients of AMQP and MQTT can choose this virtual host",
-                &[format!(
-                    "those of OpenWire and STOMP get {VHOST_SETTING}, which is not \"{vhost}\""
-                )],
-            );
-            objections.refuse("nothing was changed")?;
+            survey.remarks.push(format!(
+                "the clients need users that work in virtual host \"{vhost}\": run `troika user add NAME --home VHOST` \
+                 and `troika permission set` for each"
+            ));
         }
         if request.is_mirror {
             for topic in broker.topics(&self.api)? {
@@ -152,7 +147,7 @@ impl MigrationSource for ActivemqSource {
         let of_mqtt = mqtt_remarks(&broker, &held, request.server)?;
         let is_joined = match request.earlier {
             Some(earlier) => is_joined(earlier),
-            None => !broker.is_troika() && own_place.is_none(),
+            None => !broker.is_troika(),
         };
         let moves = held.into_iter().map(|(name, mut it)| {
             it.gauge.dequeues = before.get(&name).and_then(|it| it.gauge.dequeues);
@@ -166,7 +161,8 @@ impl MigrationSource for ActivemqSource {
             };
             (name, surveyed)
         });
-        let (scheduled, mut remarks) = (broker.scheduled(&self.api)?, Vec::new());
+        let scheduled = broker.scheduled(&self.api)?;
+        let mut remarks = std::mem::take(&mut survey.remarks);
         remarks.push(NOT_CARRIED_OVER.to_owned());
         if !is_joined {
             remarks.push(NOT_JOINED.to_owned());

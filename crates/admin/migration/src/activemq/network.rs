@@ -49,14 +49,14 @@ pub(super) fn vhost_of(migration: &Migration) -> &str {
     migration.moves.keys().next().map_or("", |it| &it.vhost)
 }
 
-fn bridge(server: &ServerOptions) -> Result<Option<BridgeRow>, CommandFailure> {
+fn bridge(server: &ServerOptions, vhost: &str) -> Result<Option<BridgeRow>, CommandFailure> {
     let mut rows = bridges(server)?.into_iter();
-    Ok(rows.find(|it| it.kind == BridgeKind::Network && it.name == NETWORK))
+    Ok(rows.find(|it| it.kind == BridgeKind::Network && it.name == NETWORK && it.vhost == vhost))
 }
 
 /// Why nothing crosses now.
-fn outage(server: &ServerOptions) -> Result<Option<String>, CommandFailure> {
-    Ok(match bridge(server)? {
+fn outage(server: &ServerOptions, vhost: &str) -> Result<Option<String>, CommandFailure> {
+    Ok(match bridge(server, vhost)? {
         Some(row) if row.state == BridgeState::Running => None,
         Some(row) => Some(shown_text(
             row.reason.as_deref().unwrap_or(row.state.name()),
@@ -66,11 +66,11 @@ fn outage(server: &ServerOptions) -> Result<Option<String>, CommandFailure> {
 }
 
 /// What was published here, and has not reached the source's subscriptions.
-fn unsent(server: &ServerOptions) -> Result<Option<String>, CommandFailure> {
-    if let Some(reason) = outage(server)? {
+fn unsent(server: &ServerOptions, vhost: &str) -> Result<Option<String>, CommandFailure> {
+    if let Some(reason) = outage(server, vhost)? {
         return Ok(Some(format!("the bridge {NETWORK} does not run: {reason}")));
     }
-    let links = bridge(server)?.into_iter().flat_map(|it| it.links);
+    let links = bridge(server, vhost)?.into_iter().flat_map(|it| it.links);
     let messages: u64 = links.map(|it| it.backlog.unwrap_or(0)).sum();
     Ok((messages > 0).then(|| {
         format!(
@@ -125,7 +125,7 @@ pub(super) fn begin(survey: &SourceSurvey, server: &ServerOptions) -> Result<(),
         &name.vhost,
         server,
     )?;
-    match wait(|| outage(server))? {
+    match wait(|| outage(server, &name.vhost))? {
         None => Ok(()),
         Some(reason) => Err(format!(
             "the bridge {NETWORK} does not run: {reason}\nremove the cause and repeat `troika migrate start`, or abort"
@@ -145,7 +145,7 @@ pub(super) fn gather(
     let Some(mut network) = definition(server, vhost_of(migration))? else {
         return Ok(Vec::new());
     };
-    let mut obstacles = Vec::from_iter(unsent(server)?);
+    let mut obstacles = Vec::from_iter(unsent(server, vhost_of(migration))?);
     if network[MODE_KEY] == "gather" {
         return Ok(obstacles);
     }
@@ -182,14 +182,17 @@ pub(super) fn flush(
     if definition(server, vhost_of(migration))?.is_none() {
         return Ok(None);
     }
-    await_sent(server)
+    await_sent(server, vhost_of(migration))
 }
 
 /// Waits for the messages on their way to the source, and returns why some have not arrived.
-pub(crate) fn await_sent(server: &ServerOptions) -> Result<Option<String>, CommandFailure> {
+pub(crate) fn await_sent(
+    server: &ServerOptions,
+    vhost: &str,
+) -> Result<Option<String>, CommandFailure> {
     // The server measures the backlog four times a second.
     sleep(POLL);
-    wait(|| unsent(server))
+    wait(|| unsent(server, vhost))
 }
 
 /// The source removes the bridge's consumers and temporary destinations when its connection ends.

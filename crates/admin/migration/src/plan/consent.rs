@@ -22,8 +22,6 @@ pub(crate) enum StartRisk {
     SharedUsers,
     /// The source's definitions replace those of a server that is in use
     ReplacedDefinitions,
-    /// The clients of OpenWire and STOMP cannot enter the virtual host of --into
-    UnreachableVhost,
     /// With --drain, a message of an ordered topic can overtake an earlier one of its key
     Reordering,
     /// With --drain, some clients of the old masters have not connected to this server

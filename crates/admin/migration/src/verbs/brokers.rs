@@ -168,7 +168,8 @@ pub(super) fn place_into(
     };
     if access.url.scheme.starts_with("rocketmq") {
         return Err(usage(
-            "--into is not for RocketMQ, whose clients name no virtual host".to_owned(),
+            "--into is not for RocketMQ, whose topics move into listeners.remoting_vhost"
+                .to_owned(),
         ));
     }
     if access.url.scheme.starts_with("http") && access.vhost.is_none() {

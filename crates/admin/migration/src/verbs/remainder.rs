@@ -89,7 +89,7 @@ impl Remainder {
                 replies::end(key, server)?;
             }
             Remainder::Network(vhost) => {
-                let unsent = Vec::from_iter(await_sent(server)?);
+                let unsent = Vec::from_iter(await_sent(server, vhost)?);
                 let mut objections = Objections::new(accepted);
                 objections.add(
                     risk,

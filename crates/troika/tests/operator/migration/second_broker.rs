@@ -77,8 +77,7 @@ fn a_second_broker_gets_a_place_of_its_own() {
         "{said}"
     );
     let start = format!("migrate start {} --into jms", blue.as_activemq());
-    assert!(fails(here.dir(), &start, 1).contains("--accept unreachable-vhost"));
-    done(here.dir(), &format!("{start} --accept unreachable-vhost"));
+    assert!(done(here.dir(), &start).contains("troika user add NAME --home"));
     until("the orders from ActiveMQ's port", || length("jms") == 3);
     assert_eq!(here.length("orders"), Some(0));
 }
