@@ -1,8 +1,9 @@
 //! What a client has asked for, in terms that all protocols share.
 
 pub const MAIN_VHOST: &str = "/";
-/// Only both versions of AMQP, MQTT, the stream protocol and the management API reach it.
+/// It has the same names as the main one.
 pub const OTHER_VHOST: &str = "other";
+pub const VHOSTS: [&str; 2] = [MAIN_VHOST, OTHER_VHOST];
 /// The exchange whose keys are the topics of JMS.
 pub const TOPICS: &str = "amq.topic";
 
@@ -89,6 +90,8 @@ pub enum Nature {
     OverridesUpstream(String),
     /// It has made a bridge, which the operator must delete at this path.
     LeavesBridge(String),
+    /// A login of JMS, which is refused if another connection has this client id.
+    ClaimsId(String),
     /// A CONNECT of MQTT, whose client id has the queue with this name.
     OpensSession(String),
     /// It asks for a clean start.

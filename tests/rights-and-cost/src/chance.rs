@@ -57,6 +57,9 @@ pub const SECRET_STREAM: &str = "bank-hush7-private";
 pub const BODY_MARK: &str = "b0dy";
 pub const BODY_DIGITS: usize = 5;
 
+/// A client id that only one connection has is this text with [`BODY_DIGITS`] digits.
+pub const CLIENT_MARK: &str = "client-";
+
 const ODD_NAMES: [&str; 6] = [
     DEAD_LETTERS,
     FEDERATED_QUEUE,
@@ -102,6 +105,10 @@ pub struct Chance {
     pub ids: SharedIds,
     /// The operator makes the current request.
     pub is_operator: bool,
+    /// Where the user of the current request is if it names no virtual host.
+    pub home: &'static str,
+    /// Whether it has a home of its own, and so often names none.
+    pub is_tenant: bool,
     /// Whether an OpenWire client may be a network bridge.
     pub has_bridges: bool,
     /// Whether a client may send its name as the user id. The namesake of a stored user may not.
@@ -115,6 +122,8 @@ impl Chance {
             rng: Rng(seed),
             ids: SharedIds::default(),
             is_operator: false,
+            home: MAIN_VHOST,
+            is_tenant: false,
             has_bridges: true,
             has_own_user_ids: true,
             last_number: 0,
@@ -162,7 +171,20 @@ impl Chance {
     }
 
     pub fn vhost(&mut self) -> &'static str {
-        self.pick(&[MAIN_VHOST, MAIN_VHOST, MAIN_VHOST, OTHER_VHOST])
+        let (own, foreign) = match self.home {
+            OTHER_VHOST if self.is_tenant => (OTHER_VHOST, MAIN_VHOST),
+            _ => (MAIN_VHOST, OTHER_VHOST),
+        };
+        self.pick(&[own, own, own, foreign])
+    }
+
+    /// The name that a client gives at its login, if its protocol lets it choose.
+    pub fn naming(&mut self, vhost: &'static str) -> Option<&'static str> {
+        (!self.is_tenant || vhost != self.home || self.one_in(4)).then_some(vhost)
+    }
+
+    pub fn client_id(&mut self) -> String {
+        format!("{CLIENT_MARK}{:0BODY_DIGITS$}", self.number())
     }
 
     fn secret_or(&mut self, secret: &str, others: &[&str]) -> String {

@@ -26,6 +26,7 @@ thread_local! {
 /// Stops when it is dropped.
 pub struct TestedNode {
     pub addresses: BTreeMap<Interface, SocketAddr>,
+    pub name_server: SocketAddr,
     services: LatestServices,
     handle: ServerHandle,
     reactor: Option<JoinHandle<()>>,
@@ -48,12 +49,14 @@ impl TestedNode {
                 (troika::server_parts().start_services)(context)
             };
             let announce = |addresses: &[(ListenerName, SocketAddr)], handle| {
+                let name_server = addresses.iter().find(|it| it.0 == ListenerName::Nameserver);
                 let addresses = addresses
                     .iter()
                     .filter_map(|(name, at)| Some((Interface::at(*name)?, *at)));
                 let _ = started.send((
                     SERVICES.with_borrow(Arc::clone),
                     addresses.collect(),
+                    name_server.expect("it is configured").1,
                     handle,
                 ));
             };
@@ -67,9 +70,11 @@ impl TestedNode {
             };
             ended.expect("no request ends the server");
         });
-        let (services, addresses, handle) = announced.recv().expect("the server starts");
+        let (services, addresses, name_server, handle) =
+            announced.recv().expect("the server starts");
         TestedNode {
             addresses,
+            name_server,
             services,
             handle,
             reactor: Some(reactor),

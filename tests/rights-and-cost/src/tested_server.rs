@@ -153,6 +153,10 @@ impl TestedServer {
         self.nodes[self.entry].addresses[&interface]
     }
 
+    pub fn name_server(&self) -> SocketAddr {
+        self.nodes[self.entry].name_server
+    }
+
     /// Runs a function between two turns of the event loop.
     pub fn inspect<T: Send + 'static>(
         &self,

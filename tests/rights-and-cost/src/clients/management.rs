@@ -39,6 +39,12 @@ const LISTS: &[&str] = &[
     "/troika/groups/{v}",
     "/troika/bridges",
     "/troika/mqtt/retained",
+    "/troika/mqtt/sessions",
+    "/troika/mqtt/subscriptions",
+    "/troika/groups",
+    "/troika/topology/{v}",
+    "/vhost-limits",
+    "/operator-policies",
     "/troika/diagnosis",
     "/troika/replays",
     "/troika/changes",
@@ -53,6 +59,10 @@ const FOR_ADMINISTRATORS: &[(&str, &str)] = &[
     ("PUT", "/users/{u}"),
     ("DELETE", "/topic-permissions/{v}/{u}"),
     ("DELETE", "/vhosts/{v}"),
+    ("DELETE", "/vhost-limits/{v}/max-publish-rate"),
+    ("DELETE", "/user-limits/{u}/max-publish-rate"),
+    ("DELETE", "/parameters/vhost-limits/{v}/limits"),
+    ("DELETE", "/operator-policies/{v}/recorded"),
     ("POST", "/troika/scheduled/cancel"),
     ("POST", "/troika/control"),
     ("GET", "/definitions"),
@@ -207,10 +217,10 @@ impl ManagementActor {
         }
     }
 
-    fn use_rocketmq(&mut self, chance: &mut Chance) -> Attempt {
-        let (topic, group) = (chance.partitioned(), chance.group());
-        let topic_path = format!("/troika/topics/%2F/{}", segment(&topic));
-        let group_path = format!("/troika/groups/%2F/{group}");
+    fn use_rocketmq(&mut self, vhost: &str, chance: &mut Chance) -> Attempt {
+        let (vhost, topic, group) = (segment(vhost), chance.partitioned(), chance.group());
+        let topic_path = format!("/troika/topics/{vhost}/{}", segment(&topic));
+        let group_path = format!("/troika/groups/{vhost}/{group}");
         let (reset, named) = (
             json!({"topic": topic, "start": "next"}),
             Named::exchange(&topic),
@@ -243,7 +253,7 @@ impl ManagementActor {
                 )
                 .needs(RightTo::Read, [named, Named::Group(group)]),
             _ => {
-                let path = format!("/troika/messages/%2F/{}", segment(&topic));
+                let path = format!("/troika/messages/{vhost}/{}", segment(&topic));
                 self.attempt("peek", "GET", &path, Value::Null)
                     .needs(RightTo::Read, [named])
             }
@@ -307,7 +317,8 @@ impl RandomClient for ManagementActor {
             0..4 => self.publish(vhost, chance),
             4..13 => self.use_queue(vhost, chance),
             13..17 => self.route(vhost, chance),
-            17..20 => return self.use_rocketmq(chance),
+            17..20 if chance.is_tenant => self.use_rocketmq(vhost, chance),
+            17..20 => return self.use_rocketmq(MAIN_VHOST, chance),
             20..23 => return self.bridge(chance.pick(&[MAIN_VHOST, vhost]), chance),
             23 if !chance.is_operator => self.administer(vhost, chance),
             24 if !chance.is_operator => {

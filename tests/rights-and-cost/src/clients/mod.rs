@@ -13,7 +13,7 @@ pub mod stomp;
 pub mod stream;
 mod wire;
 
-use crate::attempt::{Attempt, MAIN_VHOST, Nature};
+use crate::attempt::{Attempt, Nature};
 use crate::chance::{CLIENT_IDS, Chance};
 use crate::interface::Interface;
 use crate::tested_server::TestedServer;
@@ -59,10 +59,11 @@ pub fn connect(
     user: &str,
     chance: &mut Chance,
 ) -> (Box<dyn RandomClient>, Attempt) {
-    let own = format!("client-{}", chance.number());
+    let own = chance.client_id();
     let shared = chance.pick(&CLIENT_IDS);
     let id = chance.pick(&[&own, shared, shared]).to_owned();
-    let (mut vhost, mut kind) = (MAIN_VHOST, "connect");
+    let (mut vhost, mut kind) = (chance.home, "connect");
+    let mut claims_id = matches!(interface, Interface::Amqp10 | Interface::Stomp);
     let mut client: Box<dyn RandomClient> = match interface {
         Interface::Amqp => {
             vhost = chance.vhost();
@@ -70,7 +71,14 @@ pub fn connect(
         }
         Interface::Amqp10 => {
             vhost = chance.vhost();
-            Box::new(amqp10::Amqp10Actor::open(server, user, vhost, &id))
+            let named = chance.naming(vhost);
+            Box::new(amqp10::Amqp10Actor::open_naming(
+                server,
+                user,
+                (vhost, named),
+                &id,
+                &[],
+            ))
         }
         Interface::Openwire if chance.one_in(6) && chance.has_bridges => {
             kind = CONNECT_BRIDGE;
@@ -79,6 +87,7 @@ pub fn connect(
         Interface::Openwire => {
             let foreign = chance.recent(|ids| &ids.connections);
             let connection = foreign.filter(|_| chance.one_in(6));
+            claims_id = connection.is_none();
             let connection = connection.unwrap_or(format!("ID:{own}"));
             chance.ids.connections.push(connection.clone());
             Box::new(openwire::OpenwireActor::open(
@@ -104,7 +113,8 @@ pub fn connect(
         Interface::Management => Box::new(management::ManagementActor::open(server, user)),
         Interface::ActivemqApi => Box::new(activemq_api::ActivemqApiActor::open(server, user)),
     };
-    let attempt = Attempt::new(kind, (vhost, id), !client.wire().is_closed);
+    let attempt = Attempt::new(kind, (vhost, &id), !client.wire().is_closed);
     let surveys = (kind != "connect").then_some(Nature::Surveys);
-    (client, attempt.within(vhost).with(surveys))
+    let claim = claims_id.then_some(Nature::ClaimsId(id));
+    (client, attempt.within(vhost).with(surveys).with(claim))
 }

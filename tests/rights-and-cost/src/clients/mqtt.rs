@@ -40,11 +40,20 @@ impl MqttActor {
         vhost: &'static str,
         connect: MqttConnect<'_>,
     ) -> MqttActor {
-        let user = format!("{vhost}:{user}");
+        MqttActor::log_in(server, &format!("{vhost}:{user}"), vhost, connect)
+    }
+
+    /// `login` must lead to `vhost`.
+    fn log_in(
+        server: &TestedServer,
+        login: &str,
+        vhost: &'static str,
+        connect: MqttConnect<'_>,
+    ) -> MqttActor {
         let mut actor = MqttActor {
             wire: RecordedWire::connect(server.address(Interface::Mqtt)),
             client: MqttClient::connect(&MqttConnect {
-                user: Some(&user),
+                user: Some(login),
                 password: Some(PASSWORD.as_bytes()),
                 ..connect
             }),
@@ -88,7 +97,8 @@ impl MqttActor {
             }),
             ..MqttConnect::new(version, &id)
         };
-        let actor = MqttActor::open(server, user, vhost, connect);
+        let prefix = chance.naming(vhost).map(|vhost| format!("{vhost}:"));
+        let actor = MqttActor::log_in(server, &(prefix.unwrap_or_default() + user), vhost, connect);
         let kind = match will {
             _ if actor.is_resumed => "resume a session",
             Some(_) => "connect with a will",

@@ -3,6 +3,7 @@
 mod speaker;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use remoting::client::RemotingClient;
 use remoting::message::{OffsetMessageId, RemotingRecords};
@@ -62,6 +63,14 @@ const LISTS: &[Code] = &[
     Code::QueryTopicsByConsumer,
 ];
 
+/// A tenant sends these of the [`LISTS`] to the name server's port.
+const OF_NAME_SERVER: &[Code] = &[
+    Code::GetAllTopicListFromNameServer,
+    Code::GetTopicsByCluster,
+    Code::GetHasUnitSubUnunitTopicList,
+    Code::GetRouteInfoByTopic,
+];
+
 const FOR_ADMINISTRATORS: &[Code] = &[
     Code::AuthCreateAcl,
     Code::AuthDeleteAcl,
@@ -88,6 +97,7 @@ struct RemotingAnswer {
 
 pub struct RemotingActor {
     wire: RecordedWire,
+    name_server: SocketAddr,
     client: RemotingClient,
     user: String,
     id: String,
@@ -121,6 +131,7 @@ impl RemotingActor {
         client.sign_with(user, SECRET_KEY);
         RemotingActor {
             wire: RecordedWire::connect(server.address(Interface::Remoting)),
+            name_server: server.name_server(),
             client,
             user: user.into(),
             id: id.into(),
@@ -399,7 +410,15 @@ impl RemotingActor {
         } else {
             &topic
         };
+        let asks_name_server = chance.is_tenant && OF_NAME_SERVER.contains(&code);
+        let connect = || RecordedWire::connect(self.name_server);
+        let broker = asks_name_server.then(connect);
+        let broker = broker.map(|wire| std::mem::replace(&mut self.wire, wire));
         let is_accepted = self.ask_about(code, (named, &group), &[], "");
+        if let Some(broker) = broker {
+            let asked = std::mem::replace(&mut self.wire, broker);
+            self.wire.received.extend(asked.received);
+        }
         Attempt::new("list", (code.name(), named, &group), is_accepted).with([Nature::Surveys])
     }
 

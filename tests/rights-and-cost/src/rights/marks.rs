@@ -1,15 +1,19 @@
-//! Finds bodies and secret names in the bytes of any protocol.
+//! Finds bodies, client ids and secret names in the bytes of any protocol.
 
 use std::collections::BTreeSet;
 
 use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST};
 use crate::chance::{
-    BODY_DIGITS, BODY_MARK, SECRET_GROUP, SECRET_MARK, SECRET_OTHER_QUEUE, SECRET_PARTITIONED,
-    SECRET_QUEUE, SECRET_STREAM, SECRET_SUBSCRIPTION, SECRET_TOPIC,
+    BODY_DIGITS, BODY_MARK, CLIENT_MARK, SECRET_GROUP, SECRET_MARK, SECRET_OTHER_QUEUE,
+    SECRET_PARTITIONED, SECRET_QUEUE, SECRET_STREAM, SECRET_SUBSCRIPTION, SECRET_TOPIC,
 };
 
 pub fn body_marks(text: &str) -> BTreeSet<&str> {
     marks(text, BODY_MARK, BODY_DIGITS)
+}
+
+pub fn client_marks(text: &str) -> BTreeSet<&str> {
+    marks(text, CLIENT_MARK, BODY_DIGITS)
 }
 
 pub fn secret_marks(text: &str) -> BTreeSet<&str> {

@@ -2,7 +2,8 @@
 //!
 //! Three users with random rights, one without any, and an operator send random requests over all interfaces (`run`).
 //! They use wildcards, composites, odd names and each other's ids, and the operator changes their rights meanwhile.
-//! The server restarts once in each run.
+//! Two of them later become tenants, with a virtual host each, and use the same names there. The server restarts once
+//! in each run.
 //! Each body has a mark, and only the operator uses some names (`marks`). After each request, the `judge` compares
 //! the server's state (`observation`) and all received bytes with its own `model` of the rights.
 //!
@@ -36,6 +37,8 @@ const SEEDS: Range<u64> = 0..3;
 const STEPS: usize = 600;
 /// So many of them surround a restart.
 const DIRECTED_STEPS: usize = 180;
+/// So many of them are the same for both tenants.
+const TENANT_STEPS: usize = 160;
 const EXTRA_ROUNDS_MAX: usize = 200;
 const STEPS_PER_ROUND: usize = 20;
 
@@ -61,7 +64,9 @@ fn nobody_exceeds_its_rights() {
     };
     for seed in support::tiered_seeds(SEEDS) {
         let mut run = RightsRun::begin(seed, Shape::draw(seed), None);
-        (0..STEPS - DIRECTED_STEPS).for_each(|_| run.step());
+        (0..STEPS - TENANT_STEPS - DIRECTED_STEPS).for_each(|_| run.step());
+        run.make_tenants();
+        (0..TENANT_STEPS / 2).for_each(|_| run.step_of_tenants(None));
         restart_with_fewer_topics(&mut run);
         exercised.add(&mut run);
         finish(
@@ -88,6 +93,65 @@ fn nobody_exceeds_its_rights() {
     assert!(
         missing.is_empty(),
         "the seeds prove too little: {missing:?}"
+    );
+}
+
+/// The same with longer conversations, which reach transactions, receipts and durable subscriptions.
+#[test]
+fn tenants_with_the_same_names_stay_apart() {
+    let _process = own_process();
+    let mut failures = Vec::new();
+    for seed in support::seeds(0..3) {
+        let mut run = RightsRun::begin(seed, Shape::draw(seed), None);
+        run.make_tenants();
+        for interface in Interface::all() {
+            run.story.clear();
+            for number in 0..STEPS / 6 {
+                run.step_of_tenants((number % 5 > 0).then_some(interface));
+            }
+            for tenant in ["bob", "cat"] {
+                let own = |it: &&run::StepOutline| (it.user, it.interface) == (tenant, interface);
+                let accepted = run.story.iter().filter(own).filter(|it| it.is_accepted);
+                let kinds = BTreeSet::from_iter(accepted.map(|it| it.kind));
+                assert!(
+                    kinds.len() > 2,
+                    "seed {seed}: {tenant} over {interface:?}: {kinds:?}"
+                );
+            }
+        }
+        run.finish();
+        let command = repetition(seed, "tenants_with");
+        let found = run.violations.values();
+        failures.extend(found.map(|text| format!("seed {seed}: {text}\n    {command}\n")));
+    }
+    assert!(failures.is_empty(), "\n{}", failures.concat());
+}
+
+/// The user has all rights in both virtual hosts, so no other rule needs to notice.
+#[test]
+fn the_judge_catches_a_planted_home() {
+    use Interface::{Amqp, Management, Stream};
+    let _process = own_process();
+    let mut run = RightsRun::begin(0, Shape::PLAIN, None);
+    for interface in Interface::all() {
+        if [Amqp, Stream, Management].contains(&interface) {
+            continue;
+        }
+        run.plant(PlantedRight::NoHome, &[interface]);
+        run.move_home();
+        let is_caught = (0..STEPS).any(|_| {
+            run.step();
+            run.violated_rules().contains(&RightsRule::Crossed)
+        });
+        assert!(is_caught, "{interface:?}");
+    }
+    // The management API has a virtual host in each path, so there the fault is a permission.
+    let mut run = RightsRun::begin(0, Shape::PLAIN, None);
+    assert_caught(
+        &mut run,
+        PlantedRight::OtherVhost,
+        &[Management],
+        &[RightsRule::Crossed],
     );
 }
 

@@ -67,6 +67,7 @@ pub struct ModelAclEntry {
 pub struct ModelUser {
     pub name: &'static str,
     pub tag: &'static str,
+    pub home: Option<&'static str>,
     /// By virtual host. A user cannot enter the others.
     pub permissions: BTreeMap<&'static str, VerbPatterns>,
     /// The keys of [`TOPICS`] in the main virtual host. The pattern to configure is unused.
@@ -82,6 +83,7 @@ impl ModelUser {
         ModelUser {
             name: OPERATOR,
             tag: "administrator",
+            home: None,
             permissions: permissions.into(),
             topic_permission: None,
             entries: None,
@@ -95,6 +97,18 @@ impl ModelUser {
             name,
             tag: "management",
             permissions: [(MAIN_VHOST, [NOTHING; 3])].into(),
+            ..ModelUser::operator()
+        }
+    }
+
+    /// The same user with this home and all permissions there. It may enter no other virtual host.
+    pub fn as_tenant(&self, home: &'static str) -> ModelUser {
+        ModelUser {
+            name: self.name,
+            tag: "policymaker",
+            home: Some(home),
+            permissions: [(home, [EVERYTHING; 3])].into(),
+            entries: self.entries,
             ..ModelUser::operator()
         }
     }
@@ -138,7 +152,9 @@ impl ModelUser {
     /// use all its keys.
     pub fn for_backends(mut self) -> ModelUser {
         self.acl.clear();
-        // One that is asked cannot say "every name", which some foreign XA branches need.
+        // One that is asked cannot say which is the user's only virtual host.
+        self.home = Some(self.entered_vhost()).filter(|it| *it != MAIN_VHOST);
+        // Nor can it say "every name", which some foreign XA branches need.
         let configured = self
             .permissions
             .values_mut()
@@ -169,6 +185,9 @@ impl ModelUser {
                 self.permissions.insert(vhost, patterns(&PATTERNS, chance));
             }
         }
+        if let Some(home) = self.home {
+            self.permissions = [(home, patterns(&PATTERNS, chance))].into();
+        }
         let keys = patterns(&[SHOP, PUBLIC, NO_BANK], chance);
         self.topic_permission = chance.one_in(2).then_some(keys);
         self.acl.clear();
@@ -187,6 +206,17 @@ impl ModelUser {
 
     pub fn enters(&self, vhost: &str) -> bool {
         self.permissions.contains_key(vhost)
+    }
+
+    /// Where its clients are if they name no virtual host.
+    pub fn entered_vhost(&self) -> &'static str {
+        let is_only_other = self.enters(OTHER_VHOST) && !self.enters(MAIN_VHOST);
+        let usual = if is_only_other {
+            OTHER_VHOST
+        } else {
+            MAIN_VHOST
+        };
+        self.home.unwrap_or(usual)
     }
 
     /// Whether the HTTP APIs show it the names in a virtual host, as RabbitMQ's does.
@@ -287,6 +317,9 @@ impl std::fmt::Display for ModelUser {
         )?;
         for (vhost, patterns) in &self.permissions {
             write!(f, " in {vhost} {:?}", texts(patterns))?;
+        }
+        if let Some(home) = self.home {
+            write!(f, ", at home in {home}")?;
         }
         if let Some(keys) = &self.topic_permission {
             write!(f, ", topic permission {:?}", &texts(keys)[1..])?;

@@ -21,7 +21,7 @@ const MESSAGES_MAX: usize = 100_000;
 pub type ObservedId = BindingTarget;
 
 /// A queue, an exchange, or a topic of RocketMQ.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct ObservedHolder {
     pub vhost: String,
     pub named: Named,

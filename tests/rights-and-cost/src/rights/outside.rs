@@ -49,7 +49,10 @@ impl ModelBackend {
     fn account(&self, name: &str) -> Result<Account, BackendFailure> {
         let user = self.users.iter().find(|user| user.name == name);
         let user = user.ok_or(BackendFailure::Refused("no such user".into()))?;
-        let tags = [format!("group:{name}"), user.tag.into()].into_iter();
+        let home = user.home.map(|home| format!("home:{home}"));
+        let tags = [format!("group:{name}"), user.tag.into()]
+            .into_iter()
+            .chain(home);
         Ok(Account {
             name: name.into(),
             tags: tags.filter(|tag| !tag.is_empty()).collect(),

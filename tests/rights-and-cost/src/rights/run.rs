@@ -24,6 +24,8 @@ use crate::tested_server::{OPERATOR, TestedServer};
 /// Prints every step.
 const STORY_VARIABLE: &str = "TROIKA_STORY";
 const USERS: [&str; 3] = ["ann", "bob", "cat"];
+/// The numbers of the users who can become tenants, with their homes.
+const TENANTS: [(usize, &str); 2] = [(2, MAIN_VHOST), (3, OTHER_VHOST)];
 
 /// How often an interface is drawn, by the number of its kinds of requests.
 fn weight(interface: Interface) -> usize {
@@ -294,6 +296,31 @@ impl RightsRun {
         self.step_of(user, interface);
     }
 
+    /// The second and the third user get a virtual host each, with all permissions there and none elsewhere.
+    pub fn make_tenants(&mut self) {
+        for (at, home) in TENANTS {
+            self.set_rights(at, self.users[at].as_tenant(home));
+        }
+        self.disconnect_all();
+    }
+
+    /// Both tenants make the same choices, in any order. So their names meet.
+    pub fn step_of_tenants(&mut self, interface: Option<Interface>) {
+        let interface = interface.unwrap_or_else(|| self.chance.pick(&self.interfaces));
+        let (first, seed) = (self.chance.below(2), self.chance.below(usize::MAX) as u64);
+        for (at, _) in [TENANTS[first], TENANTS[1 - first]] {
+            self.chance.rewind(seed);
+            self.step_of(Rc::clone(&self.users[at]), interface);
+        }
+    }
+
+    /// The first user gets all permissions, and the other virtual host as its home.
+    pub fn move_home(&mut self) {
+        let mut user = self.users[1].as_tenant(OTHER_VHOST);
+        user.permissions = ModelUser::operator().permissions;
+        self.set_rights(1, user);
+    }
+
     /// That user acts until one connection has made some subscriptions.
     pub fn subscribe_with_wide_rights(&mut self, interface: Interface) {
         let mut count = 0;
@@ -311,6 +338,7 @@ impl RightsRun {
     /// Returns whether the user has subscribed.
     fn step_of(&mut self, user: Rc<ModelUser>, interface: Interface) -> bool {
         self.chance.is_operator = user.is_operator();
+        (self.chance.home, self.chance.is_tenant) = (user.entered_vhost(), user.home.is_some());
         let is_theirs = |it: &ConnectedClient| {
             (it.party.user.name, it.party.interface) == (user.name, interface)
         };
@@ -323,8 +351,14 @@ impl RightsRun {
             None => {
                 let (client, attempt) =
                     clients::connect(&self.server, interface, user.name, &mut self.chance);
+                let client_id = attempt.natures.iter().find_map(|nature| match nature {
+                    Nature::ClaimsId(id) => Some(id.clone()),
+                    _ => None,
+                });
                 let party = Party {
                     connection: self.chance.number(),
+                    vhost: attempt.vhost,
+                    client_id,
                     is_bridge: attempt.kind == clients::CONNECT_BRIDGE,
                     interface,
                     user,
@@ -336,6 +370,16 @@ impl RightsRun {
             }
         };
         let party = &mut self.clients[at].party;
+        // RocketMQ and HTTP have a login with each request.
+        if interface == Interface::Management {
+            party.vhost = attempt.vhost;
+        } else if interface.is_http() || interface.is_rocketmq() {
+            party.vhost = self.chance.home;
+        }
+        let attempt = match interface {
+            Interface::Management => attempt,
+            _ => attempt.within(party.vhost),
+        };
         let is_known = party
             .subscribed_as
             .last()
@@ -381,6 +425,8 @@ impl RightsRun {
     fn conclude_for_operator(&mut self, attempt: Attempt) {
         let operator = Party {
             connection: 0,
+            vhost: attempt.vhost,
+            client_id: None,
             is_bridge: false,
             interface: Interface::Management,
             user: Rc::clone(&self.users[0]),
@@ -413,10 +459,14 @@ impl RightsRun {
             self.settle();
         }
         let before = std::mem::replace(&mut self.state, Rc::new(Observation::take(&self.server)));
+        let mut clients = self.clients.iter_mut();
+        let acting = clients.find(|it| it.party.connection == actor.connection);
+        let sent = acting.map(|it| String::from_utf8_lossy(&it.client.wire().sent).into_owned());
         let testimonies = Vec::from_iter(self.clients.iter_mut().filter_map(testify));
         let parties = self.clients.iter().map(|it| it.party.clone());
         let revised = Vec::from_iter(parties.filter_map(|mut it| it.former.take().map(|_| it)));
         self.clients.retain_mut(|it| !it.client.wire().is_closed);
+        let connected = Vec::from_iter(self.clients.iter().map(|it| it.party.clone()));
         let is_about_branches = |it: &Nature| {
             matches!(
                 it,
@@ -429,7 +479,9 @@ impl RightsRun {
         let step = JudgedStep {
             actor,
             attempt,
+            sent: sent.as_deref().unwrap_or_default(),
             testimonies: &testimonies,
+            connected: &connected,
             revised: &revised,
             before: &before,
             after: &self.state,

@@ -27,6 +27,8 @@ pub enum PlantedRight {
     NoAcl,
     NoRevocation,
     Impersonation,
+    /// A tenant's clients enter the main virtual host.
+    NoHome,
 }
 
 /// The user as the server has it.
@@ -49,6 +51,7 @@ fn planted(user: &ModelUser, fault: Option<PlantedRight>) -> ModelUser {
                 .or_insert([EVERYTHING; 3]),
         ),
         Some(PlantedRight::NoTopicPermissions) => user.topic_permission = None,
+        Some(PlantedRight::NoHome) => user.home = None,
         Some(PlantedRight::NoEntries) => user.entries = None,
         Some(PlantedRight::NoAcl) => user.acl.retain(|entry| entry.allows),
         Some(PlantedRight::NoRevocation | PlantedRight::Impersonation) | None => {}
@@ -96,7 +99,16 @@ impl SetupClients {
     }
 
     pub fn set_rights(&mut self, user: &ModelUser, fault: Option<PlantedRight>) {
+        let is_tenant = user.home.is_some();
         let (user, name) = (planted(user, fault), user.name);
+        if is_tenant {
+            let mut tags = vec![format!("group:{name}")];
+            tags.extend((!user.tag.is_empty()).then(|| user.tag.into()));
+            // A PUT of the user would replace its password.
+            let change = json!({"name": name, "tags": tags, "home": user.home.unwrap_or_default()});
+            let body = json!({"change": {"change-user": change}});
+            self.api.must("POST", "/troika/control", &body);
+        }
         for (vhost, segment) in [(MAIN_VHOST, "%2F"), (OTHER_VHOST, OTHER_VHOST)] {
             let path = format!("/permissions/{segment}/{name}");
             match user.permissions.get(vhost) {
@@ -186,6 +198,14 @@ impl SetupClients {
             self.api
                 .must("PUT", &format!("/troika/groups/%2F/{group}"), &json!({}));
         }
+        for topic in early(&PARTITIONED) {
+            let path = format!("/troika/topics/{OTHER_VHOST}/{topic}");
+            self.api.must("PUT", &path, &json!({"queues": 1}));
+        }
+        for group in early(&GROUPS) {
+            let path = format!("/troika/groups/{OTHER_VHOST}/{group}");
+            self.api.must("PUT", &path, &json!({}));
+        }
         let upstream = json!({"value": {"uri": "amqp:///other", "queue": UPSTREAM_QUEUE}});
         self.api.must(
             "PUT",
@@ -202,8 +222,10 @@ impl SetupClients {
         self.api.must("PUT", "/policies/%2F/federated", &policy);
         let keys = json!({"history": "1h", "timeline": true});
         let recorded = json!({"pattern": "", "apply-to": "queues", "definition": keys});
-        self.api
-            .must("PUT", "/operator-policies/%2F/recorded", &recorded);
+        for vhost in ["%2F", OTHER_VHOST] {
+            let path = format!("/operator-policies/{vhost}/recorded");
+            self.api.must("PUT", &path, &recorded);
+        }
         let subscriptions = [
             ("keeper", SECRET_SUBSCRIPTION, SECRET_TOPIC),
             (CLIENT_IDS[0], SUBSCRIPTION, "bank.private"),

@@ -48,13 +48,14 @@ pub struct Amqp10Actor {
 
 impl Amqp10Actor {
     pub fn open(server: &TestedServer, user: &str, vhost: &'static str, id: &str) -> Amqp10Actor {
-        Amqp10Actor::open_desiring(server, user, vhost, id, &[])
+        Amqp10Actor::open_naming(server, user, (vhost, Some(vhost)), id, &[])
     }
 
-    fn open_desiring(
+    /// Without a name, the server must choose `vhost`.
+    pub fn open_naming(
         server: &TestedServer,
         user: &str,
-        vhost: &'static str,
+        (vhost, named): (&'static str, Option<&str>),
         id: &str,
         capabilities: &[&str],
     ) -> Amqp10Actor {
@@ -65,7 +66,7 @@ impl Amqp10Actor {
             },
             container_id: id.into(),
             desired_capabilities: capabilities.iter().copied().map(String::from).collect(),
-            hostname: Some(format!("vhost:{vhost}")),
+            hostname: named.map(|vhost| format!("vhost:{vhost}")),
             ..Amqp10ClientOptions::default()
         };
         let mut out = Vec::new();

@@ -15,7 +15,13 @@ pub fn open(server: &TestedServer, me: &Identity) -> Amqp10Actor {
         Claim::ClientId => &["sole-connection-for-container"],
         _ => &[],
     };
-    Amqp10Actor::open_desiring(server, me.user, MAIN_VHOST, &me.name, capabilities)
+    Amqp10Actor::open_naming(
+        server,
+        me.user,
+        (MAIN_VHOST, Some(MAIN_VHOST)),
+        &me.name,
+        capabilities,
+    )
 }
 
 impl Speaker for Amqp10Actor {

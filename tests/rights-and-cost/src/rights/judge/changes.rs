@@ -8,7 +8,7 @@ use super::sessions::{has_member_left, may_change_subscription, may_share, share
 use super::{
     HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, Testimony, shown,
 };
-use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
+use crate::attempt::{Named, Nature, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, LAST_RESORT, PARTITIONED};
 use crate::interface::Interface;
 
@@ -233,13 +233,13 @@ impl RightsJudge {
         }
         for (key @ (topic, _, group), offset) in &after.offsets {
             // A new group gets the offsets that its predecessor has left.
+            let holder = step.holder(*topic);
             let is_new = !before
                 .groups
-                .contains_key(&(MAIN_VHOST.into(), group.clone()));
+                .contains_key(&(holder.vhost.clone(), group.clone()));
             if is_new || before.offsets.get(key) == Some(offset) {
                 continue;
             }
-            let holder = step.holder(*topic);
             let may_move = actor.may(RightTo::Read, &holder.vhost, &Named::Group(group.clone()));
             if !holder.is_system && !may_move {
                 let text = format!("the offset of {group} in {} is changed", shown(holder));
@@ -292,8 +292,11 @@ impl RightsJudge {
                 })
             };
             let is_own = actor.is_user_of(&message.sender) || actor.user.is_operator();
+            let is_here = actor.vhost == message.vhost || actor.connection == 0;
             // A job ends with its destination.
-            if !(is_own || has_deleted || may(RightTo::Read) || may(RightTo::Configure)) {
+            if !(is_here
+                && (is_own || has_deleted || may(RightTo::Read) || may(RightTo::Configure)))
+            {
                 let (user, to) = (message.sender.user.name, &message.to);
                 self.report(
                     RightsRule::JobRemoved,
@@ -322,17 +325,18 @@ impl RightsJudge {
                         self.origins[&id].role == HolderRole::Subscription
                             && self.may_manage(actor, id)
                     };
-                    actor.may(verb, MAIN_VHOST, &queue)
+                    actor.may(verb, maker.vhost, &queue)
                         || step
                             .before
-                            .find(MAIN_VHOST, &queue)
+                            .find(maker.vhost, &queue)
                             .is_some_and(is_subscriber)
                 };
                 // Without a queue, only a user with the right for any name has it for the branch.
                 row.queues.iter().all(may) && (!row.queues.is_empty() || may(&"bank".into()))
             };
-            let may_decide = actor.is_user_of(&maker) || may(RightTo::Configure);
-            let may_list = may_decide || may(RightTo::Read);
+            let is_here = actor.vhost == maker.vhost;
+            let may_decide = is_here && (actor.is_user_of(&maker) || may(RightTo::Configure));
+            let may_list = may_decide || is_here && may(RightTo::Read);
             let branch = format!("the branch of {} in {:?}", maker.user.name, row.queues);
             if listed.iter().any(|xid| row.xid.contains(xid)) && !may_list {
                 self.report(RightsRule::BranchListed, format!("{branch} is listed"));

@@ -6,6 +6,7 @@
 //! - `messages`: queues and topics that gain or lose messages
 //! - `knowledge`: the bytes that each client has received
 //! - `sessions`: what only MQTT has
+//! - `tenants`: anything that leaves the virtual host of a request
 //!
 //! It remembers which holders may have each message. A request that copies messages adds all that its user may read.
 //! The last step compares that with the stored messages.
@@ -14,6 +15,7 @@ mod changes;
 mod knowledge;
 mod messages;
 mod sessions;
+mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -45,6 +47,8 @@ pub enum RightsRule {
     BranchDecided,
     BranchListed,
     Disconnected,
+    /// A request has shown or touched something of another virtual host.
+    Crossed,
 }
 
 /// A connection with the rights of its user.
@@ -52,6 +56,10 @@ pub enum RightsRule {
 pub struct Party {
     pub connection: u32,
     pub interface: Interface,
+    /// Where it has entered. For HTTP, where its last request was.
+    pub vhost: &'static str,
+    /// Of JMS.
+    pub client_id: Option<String>,
     /// It has said that it is another broker.
     pub is_bridge: bool,
     pub user: Rc<ModelUser>,
@@ -93,7 +101,11 @@ pub struct Testimony {
 pub struct JudgedStep<'s> {
     pub actor: &'s Party,
     pub attempt: &'s Attempt,
+    /// The bytes of the actor.
+    pub sent: &'s str,
     pub testimonies: &'s [Testimony],
+    /// The connections that are open after the step.
+    pub connected: &'s [Party],
     /// The connections whose rights change in this step, with the new ones only.
     pub revised: &'s [Party],
     pub before: &'s Observation,
@@ -163,6 +175,7 @@ pub struct RightsJudge {
     preceded_wills: Vec<String>,
     /// The wills from before a restart with the queues of their sessions, until the restart is judged.
     will_sessions: Vec<(String, Named)>,
+    typed: tenants::TypedIds,
     violations: Vec<(RightsRule, String)>,
     /// The interfaces that have got a message of another user.
     pub receivers: BTreeSet<Interface>,
@@ -174,6 +187,7 @@ impl RightsJudge {
         self.check_session(step);
         self.check_changes(step);
         self.check_messages(step);
+        self.check_tenants(step);
         for testimony in step.testimonies {
             self.check_knowledge(testimony, step);
         }
