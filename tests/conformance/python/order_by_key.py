@@ -40,7 +40,7 @@ class Worker:
     def work(self):
         self.connection.process_data_events(0)
         if self.held:
-            key, tag = self.held.pop()
+            key, tag = self.held.pop(0)
             self.judge["held"].remove(key)
             if self.settled:
                 self.judge["done"][key] += 1
