@@ -15,6 +15,7 @@ pub const GUIDES: &[&str] = &[
     "docs/bridges/federation.md",
     "docs/bridges/networks.md",
     "docs/operate/replay.md",
+    "docs/operate/pause.md",
     "docs/operate/ports.md",
     "docs/operate/access.md",
     "docs/operate/permissions.md",

@@ -435,6 +435,7 @@ fn by_subject() -> Vec<Case> {
         "migration_watch",
         "amqp_permissions",
         "amqp_policies",
+        "pauses",
         "order_by_key",
         "amqp_shovels",
         "bridge_dialling",
@@ -548,12 +549,12 @@ fn by_subject() -> Vec<Case> {
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);
     cases.push(plain(ProgramLanguage::Python, "timelines"));
-    cases.push(plain(ProgramLanguage::Python, "pauses"));
     for (class, jars) in [
         ("openwire.PausedQueue", "openwire-5.18"),
         ("rocketmq.PausedGroup", "rocketmq-5.3"),
     ] {
         cases.push(Case {
+            setup: ServerSetup::Asked,
             tier: Tier::All,
             ..java(class, jars)
         });
