@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use amqp::TableRef;
 use api::json::to_json;
 use api::rabbitmq::{RabbitQueue, RabbitQueueDetails};
 use api::schema::RowList;
@@ -13,6 +14,7 @@ use control::queries;
 use control::rabbitmq::lists::queue_rows;
 use control::rabbitmq::without_effect;
 use declarations::rabbitmq::definition::DefinedQueue;
+use declarations::rabbitmq::queue_type::QUEUE_TYPE;
 use serde_json::{Value, json};
 
 use super::client_refusal::check_name;
@@ -130,6 +132,13 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
     if queue.spec.queue_type == QueueType::Classic {
         // RabbitMQ has `null` only here, and not in lists.
         row.head_message_timestamp.get_or_insert(None);
+    }
+    // Terraform's provider would delete the queue at each run, for an argument that it has not declared. It sends
+    // Go's default agent. All other clients get what RabbitMQ 4 shows.
+    let agent = request.head.header("user-agent").unwrap_or_default();
+    let declared = TableRef::parse(&queue.spec.arguments).unwrap_or_default();
+    if agent.starts_with("Go-http-client/") && declared.find(QUEUE_TYPE).is_none() {
+        row.arguments.remove(QUEUE_TYPE);
     }
     let consumers = connections::consumers_of(request, queue)?;
     let exclusive = consumers.iter().find(|one| one.exclusive);

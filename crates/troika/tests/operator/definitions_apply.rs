@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::bridges::{add_user, put};
 use crate::control::{done, fails, troika, warnings};
-use crate::http::{GUEST, call, start};
+use crate::http::{GUEST, call, send, start};
 
 fn write(dir: &Path, file: &Value) {
     fs::write(dir.join("file.json"), file.to_string()).unwrap();
@@ -218,6 +218,34 @@ fn only_its_creator_reads_the_password_of_a_bridge_back() {
         assert_eq!(
             read(&ann).to_string(),
             value.to_string().replace("sesame", "****")
+        );
+    }
+}
+
+/// The provider also replaces a queue that has more arguments than it has declared.
+#[test]
+fn terraform_reads_the_arguments_of_a_queue_as_declared() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start(dir.path());
+    for (name, arguments) in [
+        ("plain", json!({})),
+        ("typed", json!({"x-queue-type": "classic"})),
+    ] {
+        let (path, queue) = (
+            format!("/queues/%2F/{name}"),
+            json!({"durable": true, "arguments": arguments}),
+        );
+        assert_eq!(
+            call(api, GUEST, "PUT", &path, &queue.to_string()).status,
+            201
+        );
+        let request = format!(
+            "GET /api{path} HTTP/1.0\r\nAuthorization: Basic {GUEST}\r\nUser-Agent: Go-http-client/1.1\r\n\r\n"
+        );
+        assert_eq!(send(api, request.as_bytes()).json()["arguments"], arguments);
+        assert_eq!(
+            call(api, GUEST, "GET", &path, "").json()["arguments"]["x-queue-type"],
+            "classic"
         );
     }
 }
