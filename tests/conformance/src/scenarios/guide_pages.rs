@@ -27,6 +27,7 @@ pub const GUIDES: &[&str] = &[
     "docs/operate/tls.md",
     "docs/operate/monitor.md",
     "docs/operate/tenants.md",
+    "docs/operate/definitions.md",
     "docs/operate/backup.md",
     "docs/operate/hold.md",
     "docs/operate/restore-queue.md",
