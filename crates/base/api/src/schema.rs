@@ -15,8 +15,8 @@ use std::marker::PhantomData;
 
 use crate::rabbitmq::NoItems;
 use crate::{
-    answer, bodies, bridge, cluster, definitions, live, message_request, mqtt, object_request,
-    rabbitmq, replay, report, streams, timeline,
+    answer, bodies, bridge, cluster, definitions, definitions_plan, live, message_request, mqtt,
+    object_request, rabbitmq, replay, report, streams, timeline,
 };
 
 /// An object with the schema of each type, by name.
