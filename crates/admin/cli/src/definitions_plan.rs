@@ -55,13 +55,29 @@ pub(crate) fn apply(
         Some(note) => return Err(usage(format!("{}; --partial accepts that", note.reason))),
         None => {}
     }
-    let plan = ask(arguments.vhost, document, options, server)?;
+    // If the connection is lost during the execution, this plan is all that can be said.
+    let trial = ApplyOptions {
+        check: true,
+        ..options
+    };
+    let mut plan = ask(arguments.vhost.clone(), document.clone(), trial, server)?;
+    let mut lost = None;
+    if plan.outcome == ApplyOutcome::Drift && !options.check {
+        match ask(arguments.vhost, document, options, server) {
+            Ok(executed) => plan = executed,
+            Err(failure) => lost = Some(failure),
+        }
+    }
     if server.is_json() {
         print_json(&to_json(&plan));
     } else {
         plan.steps
             .iter()
             .for_each(|step| print_step(step, plan.outcome));
+    }
+    if let Some(mut failure) = lost {
+        failure.text += "; any of these steps may have been made, and --check shows which are left";
+        return Err(failure);
     }
     let counted = |is_wanted: fn(&PlanStep) -> bool| {
         plan.steps.iter().filter(|it| is_wanted(it)).count() as u64
