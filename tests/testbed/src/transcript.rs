@@ -169,7 +169,9 @@ impl Conversation {
         let world = &mut self.world;
         let client: Box<dyn TranscriptClient> = match named.unwrap_or(self.protocol) {
             Protocol::Amqp => Box::new(AmqpTranscriptClient::connect(world, &mut words)),
-            Protocol::Openwire => Box::new(OpenwireTranscriptClient::connect(world, name)),
+            Protocol::Openwire => {
+                Box::new(OpenwireTranscriptClient::connect(world, name, &mut words))
+            }
             Protocol::Rocketmq => Box::new(RocketmqTranscriptClient::connect(world)),
             Protocol::Stomp => Box::new(StompTranscriptClient::connect(world, &mut words)),
             Protocol::Amqp10 => panic!("transcripts have no client for AMQP 1.0"),

@@ -1,6 +1,7 @@
 //! OpenWire in transcripts: `a: ConsumerInfo 1 queue://q 10 selector="a > 1"`.
 //!
 //! A client `a` is connected as `ID:a` with the client id `client-ID:a`, session 1 and producer 1.
+//! `connect` takes a `user`, and an `id` in place of the name.
 //! A command requests a response unless it is `async`. Received messages are named by their texts.
 //! Commands separated by `; ` are sent together.
 
@@ -19,8 +20,16 @@ use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
 pub struct OpenwireTranscriptClient(OpenwireTestClient);
 
 impl OpenwireTranscriptClient {
-    pub fn connect(world: &mut GatewayHarness, name: &str) -> OpenwireTranscriptClient {
-        OpenwireTranscriptClient(OpenwireTestClient::open(world, &format!("ID:{name}")))
+    pub fn connect(
+        world: &mut GatewayHarness,
+        name: &str,
+        words: &mut TranscriptWords<'_>,
+    ) -> OpenwireTranscriptClient {
+        let id = format!("ID:{}", words.value("id").unwrap_or(name));
+        OpenwireTranscriptClient(match words.value("user") {
+            Some(user) => OpenwireTestClient::open_as(world, &id, user),
+            None => OpenwireTestClient::open(world, &id),
+        })
     }
 
     fn command(

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
-use crate::control::{done, fails, fields, json};
+use crate::control::{done, fails, fields, json, warnings};
 use crate::http;
 use crate::server::OperatorServer;
 
@@ -173,4 +173,35 @@ fn rabbitmqctl_reads_passwords_from_standard_input() {
     done_with_password(dir, "rabbitmqctl authenticate_user ann", "sesame\n");
     done_with_password(dir, "rabbitmqctl change_password ann", "changed\n");
     done_with_password(dir, "rabbitmqctl authenticate_user ann", "changed\n");
+}
+
+#[test]
+fn a_home_changes_only_where_it_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = http::start(dir);
+    let home = || {
+        let users = json(dir, "list users");
+        let mut users = users.as_array().unwrap().iter();
+        users.find(|it| it["name"] == "ann").unwrap()["home"].clone()
+    };
+    let add = "user add ann --no-password --home red";
+    assert!(fails(dir, add, 1).contains("no virtual host \"red\""));
+    done(dir, "vhost add red");
+    done(dir, add);
+    fs::write(dir.join("with-home.json"), done(dir, "definitions export")).unwrap();
+    let put = |body| http::call(api, http::GUEST, "PUT", "/users/ann", body).status;
+    assert_eq!(put(r#"{"tags": "", "home": "/"}"#), 204);
+    // RabbitMQ's tools and definitions know no home.
+    assert_eq!(put(r#"{"tags": ""}"#), 204);
+    fs::write(dir.join("plain.json"), r#"{"users": [{"name": "ann"}]}"#).unwrap();
+    done(dir, "definitions import plain.json");
+    assert_eq!(home(), "/");
+
+    done(dir, "user set ann --no-home");
+    assert_eq!(home(), Value::Null);
+    done(dir, "definitions import with-home.json");
+    assert_eq!(home(), "red");
+    assert!(warnings(dir, "vhost delete red --yes").contains("is still the home of users"));
+    assert_eq!(home(), "red");
 }

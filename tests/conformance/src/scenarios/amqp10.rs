@@ -19,6 +19,26 @@ pub struct Amqp10Program {
 
 const BOTH: &[&str] = &["rabbitmq", "activemq"];
 
+const TEAMS: &str = r#"
+[[vhosts]]
+name = "red"
+
+[[vhosts]]
+name = "blue"
+
+[[users]]
+name = "red"
+password = "red-password"
+tags = ["management"]
+home = "red"
+
+[[users]]
+name = "blue"
+password = "blue-password"
+tags = ["management"]
+permissions = [{ vhost = "blue", configure = ".*", write = ".*", read = ".*" }]
+"#;
+
 pub const PROGRAMS: [Amqp10Program; 5] = [
     program(Node, "amqp10_rhea", "", BOTH),
     program(Go, "amqp10_go_amqp", GO_AMQP10, BOTH),
@@ -51,7 +71,18 @@ pub fn cases() -> impl Iterator<Item = Case> {
         };
         Case::new(it.name, CaseKind::Program(vec![program]))
     });
+    let teams = [(Java, "amqp10.Teams", QPID_JMS), (Python, "teams", "")];
+    let teams = teams.map(|(language, program, set)| Program {
+        language,
+        program,
+        set,
+        arguments: Vec::new(),
+    });
     ordinary.chain([
+        Case {
+            settings: TEAMS,
+            ..Case::new("teams", CaseKind::Program(teams.into()))
+        },
         Case {
             setup: ServerSetup::Encrypted,
             ..plain(Node, "amqp10_tls")

@@ -28,7 +28,7 @@ final class JmsPeer implements AutoCloseable {
   final Session session;
   final MessageProducer producer;
 
-  private JmsPeer(Scenario s, ConnectionFactory factory) throws JMSException {
+  JmsPeer(Scenario s, ConnectionFactory factory) throws JMSException {
     this.s = s;
     connection = factory.createConnection();
     connection.start();
