@@ -4,7 +4,7 @@ use crate::{StorePassword, section};
 
 section! {
     pub struct StompConfig {
-        /// A client whose CONNECT has no `host` enters this virtual host.
+        /// A client whose CONNECT has no `host` enters this virtual host, unless its user has a home.
         default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// A client whose CONNECT has no `login` logs in as this user. The default is `guest` if the server is set up
         /// like RabbitMQ, without `access.anonymous_networks`.
