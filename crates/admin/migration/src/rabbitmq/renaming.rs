@@ -37,6 +37,7 @@ impl VhostRenaming<'_> {
         objects.retain(|it| it[key].as_str().is_none_or(|vhost| vhost == self.from));
         for object in objects {
             self.rename(object, key);
+            self.rename(object, "home");
             // A consumer names its virtual host only there.
             if let Some(queue) = object.get_mut("queue") {
                 self.rename(queue, key);
@@ -92,7 +93,7 @@ mod tests {
         let document = |vhost: &str, uris: [&str; 2]| {
             let value = json!({"src-uri": uris[0], "dest-uri": [uris[1], "amqp://far/%2F"]});
             json!({
-                "users": [{"name": "/"}],
+                "users": [{"name": "/", "home": vhost}],
                 "vhosts": [{"name": vhost}],
                 "queues": [{"vhost": vhost, "name": "/", "arguments": {"vhost": "/"}}],
                 "parameters": [{"vhost": vhost, "value": value}],
