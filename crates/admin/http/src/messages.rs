@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
-use broker::topology::Topology;
+use broker::topology::{PublishRate, Topology};
 use control::amqp_session::{AmqpFailure, AmqpSession};
 use control::rabbitmq::{arguments, message};
 use serde_json::{Map, Value, json};
@@ -90,6 +90,12 @@ pub(super) fn lasting_block(
     namespace: Option<NamespaceId>,
     user: &ApiUser,
 ) -> Option<(Limit, String)> {
+    let of_vhost = namespace.and_then(|id| Some(topology.namespace_by_id(id)?.spec.publish_rate));
+    let of_user = topology.user(user.identity.id()).map(|it| it.publish_rate);
+    let is_stopped = of_vhost
+        .into_iter()
+        .chain(of_user)
+        .any(PublishRate::is_zero);
     let (limit, cause) = if namespace.is_some_and(|id| topology.is_full(id)) {
         (
             Limit::STORED_BYTES,
@@ -101,6 +107,15 @@ pub(super) fn lasting_block(
         .contains(user.identity.id())
     {
         (Limit::MEMORY, MemoryShortage::TEXT)
+    } else if is_stopped {
+        let limit = Limit::set_by(
+            "publishes of a stopped virtual host or user",
+            PublishRate::MESSAGES,
+        );
+        (
+            limit,
+            "the publish rate of the virtual host or the user is 0",
+        )
     } else {
         return None;
     };

@@ -150,6 +150,11 @@ fn each_tool_sets_the_publish_rates() {
     assert_eq!(limits(), [[Some(9), None], [None, None]]);
     done(dir, "definitions import saved.json");
     assert_eq!(limits(), all);
+    done(dir, "vhost add / --max-publish-rate 0");
+    let message =
+        r#"{"routing_key":"k","properties":{},"payload":"x","payload_encoding":"string"}"#;
+    let path = "/exchanges/%2F/amq.direct/publish";
+    assert_eq!(call(api, GUEST, "POST", path, message).status, 503);
 }
 
 #[test]

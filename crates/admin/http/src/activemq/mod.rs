@@ -194,12 +194,12 @@ impl ActivemqSite {
                 return Err(ApiError::wrong_credentials());
             }
             let memory = node.memory.of_request(login.identity.id(), &topology);
-            let full_vhost = if topology.full_namespaces().is_empty() {
+            let own = if topology.full_namespaces().is_empty() && !topology.has_publish_rates() {
                 None
             } else {
-                namespace_of(&login, &node, &topology)?.filter(|own| topology.is_full(*own))
+                namespace_of(&login, &node, &topology)?
             };
-            let block = lasting_block(&topology, full_vhost, &login);
+            let block = lasting_block(&topology, own, &login);
             let is_only_of_console =
                 node.is_of_console(&login.identity)? && !node.is_open_to(&peer)?;
             Ok(ActivemqUser {
@@ -208,7 +208,7 @@ impl ActivemqSite {
                 login,
                 peer,
                 memory,
-                full_vhost,
+                full_vhost: own.filter(|id| topology.is_full(*id)),
                 block,
             })
         };

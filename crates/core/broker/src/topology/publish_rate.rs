@@ -16,6 +16,10 @@ impl PublishRate {
     pub const MESSAGES: &str = "max-publish-rate";
     pub const BYTES: &str = "max-publish-bytes-rate";
 
+    pub fn is_zero(self) -> bool {
+        [self.messages, self.bytes].contains(&Some(0))
+    }
+
     pub fn is_limited(self) -> bool {
         let limits = [self.messages, self.bytes];
         limits.into_iter().flatten().any(|max| max != u64::MAX)

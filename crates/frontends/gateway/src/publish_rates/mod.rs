@@ -75,6 +75,8 @@ struct Allowance {
     user: Option<Arc<str>>,
     /// Whether a limit applies, as of this [version](Topology::publish_rates_version).
     is_limited: bool,
+    /// One of them is 0, which allows no excess either.
+    is_stopped: bool,
     version: Option<u64>,
     granted: PublishAmount,
     used: PublishAmount,
@@ -113,6 +115,7 @@ impl Allowance {
             namespace,
             user: user.cloned(),
             is_limited: false,
+            is_stopped: false,
             version: None,
             granted: PublishAmount::default(),
             used: PublishAmount::default(),
@@ -123,8 +126,12 @@ impl Allowance {
     fn follow(&mut self, topology: &Topology) {
         let version = Some(topology.publish_rates_version());
         if std::mem::replace(&mut self.version, version) != version {
-            let mut parties = Party::all(self.namespace, self.user.as_ref());
-            self.is_limited = parties.any(|party| party.rate(topology).is_limited());
+            (self.is_limited, self.is_stopped) = (false, false);
+            for party in Party::all(self.namespace, self.user.as_ref()) {
+                let rate = party.rate(topology);
+                self.is_limited |= rate.is_limited();
+                self.is_stopped |= rate.is_zero();
+            }
             self.granted_at = Millis(0);
         }
     }
@@ -305,10 +312,12 @@ impl PublishRates {
 
     #[cold]
     fn messages_left(&mut self, session: SessionId, cx: &Context<'_>) -> u64 {
-        let allowance = self.allowance(session, cx);
-        match allowance.map_or(u64::MAX, |it| it.messages_left(cx.now)) {
-            0 if self.exempt.contains(&session) => u64::MAX,
-            left => left,
+        let Some(allowance) = self.allowance(session, cx) else {
+            return u64::MAX;
+        };
+        match (allowance.messages_left(cx.now), allowance.is_stopped) {
+            (0, false) if self.exempt.contains(&session) => u64::MAX,
+            (left, _) => left,
         }
     }
 
