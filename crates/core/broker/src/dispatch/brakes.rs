@@ -5,7 +5,7 @@
 //! settlements and browsers do not ask for it.
 //!
 //! The limits are in the topology. What was used of a rate belongs to one lead, which begins with a full
-//! [`TokenBucket`].
+//! [`TokenBucket`]. So does a new rate: a low one would need minutes to pay back what a high one has allowed.
 //!
 //! Caveat: a slave counts the rate of a group apart from its master.
 
@@ -48,6 +48,9 @@ enum StartPhase {
 
 impl QueueBrake {
     fn update(&mut self, limits: DeliveryLimits, consumers: usize, now: Millis) {
+        if limits.per_second != self.limits.per_second {
+            self.bucket = TokenBucket::default();
+        }
         self.limits = limits;
         self.start = match (limits.start, self.start) {
             _ if consumers == 0 => StartPhase::NoConsumer,
@@ -158,7 +161,9 @@ impl GroupBrakes {
             self.kept_buckets = self.buckets.len();
         }
         let (bucket, rate) = self.buckets.entry(reader).or_default();
-        *rate = per_second;
+        if std::mem::replace(rate, per_second) != per_second {
+            *bucket = TokenBucket::default();
+        }
         let allowance = bucket.available(per_second, now);
         if allowance == 0 {
             let wake = next_tick(bucket, per_second).map(|at| (at, reader));
@@ -177,11 +182,6 @@ impl GroupBrakes {
     pub fn deadline(&self) -> Option<Millis> {
         self.wakes.first().map(|(at, _)| *at)
     }
-
-    #[inline]
-    pub fn has_waiting(&self) -> bool {
-        !self.wakes.is_empty() || !self.paused.is_empty()
-    }
 }
 
 fn is_paused((_, group): GroupReader, topology: &Topology) -> bool {
@@ -191,6 +191,7 @@ fn is_paused((_, group): GroupReader, topology: &Topology) -> bool {
 
 impl Dispatch {
     /// Continues the reads and takes of the groups that have an allowance again.
+    #[inline]
     pub(super) fn wake_groups(&mut self, topology: &Topology, now: Millis) {
         let brakes = &mut self.group_brakes;
         let mut woken = Vec::new();
@@ -204,6 +205,8 @@ impl Dispatch {
                 !is_paused(*reader, topology) || topology.address_by_id(reader.0).is_none()
             };
             woken.extend(brakes.paused.extract_if(.., has_ended));
+            // Their rates may have risen.
+            woken.extend(brakes.wakes.iter().map(|(_, reader)| *reader));
         }
         for reader in woken {
             self.reads.wake_group(reader);

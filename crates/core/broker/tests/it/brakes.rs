@@ -93,7 +93,7 @@ fn run(receiver: Receiver, seed: u64) {
         }
         let at_once = model.received - before;
         let (got, due) = (at_once + model.receive(), rate * PERIOD_MS / 1000);
-        // A bucket holds a tenth of a second, and after a change of the rate a message of the earlier one.
+        // A bucket holds the messages of a tenth of a second, and lends one more.
         let allowed = if is_paused {
             0..=0
         } else {

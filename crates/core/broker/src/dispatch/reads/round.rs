@@ -77,9 +77,7 @@ impl Dispatch {
         records: &dyn Records,
         effects: &mut Effects,
     ) -> ServedReads {
-        if self.group_brakes.has_waiting() {
-            self.wake_groups(topology, now);
-        }
+        self.wake_groups(topology, now);
         let mut round = ReadRound {
             context: ReadContext {
                 shard_state,
