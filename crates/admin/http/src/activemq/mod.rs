@@ -237,6 +237,10 @@ fn namespace_of(
     topology: &Topology,
 ) -> Result<Option<NamespaceId>, LoopEnded> {
     let default = queries::namespace_of(&node.control.handle, Protocol::Openwire)?;
+    // The control socket asks without a user, and is no anonymous client.
+    if !login.identity.is_proven() {
+        return Ok(Some(default));
+    }
     let name = login
         .identity
         .choose_vhost(topology, topology.namespace_name(default));

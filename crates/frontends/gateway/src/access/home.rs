@@ -97,3 +97,93 @@ fn only_granted<'a>(grants: &'a Grants, topology: &Topology) -> Option<&'a str> 
 fn single<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     items.next().filter(|_| items.next().is_none())
 }
+
+#[cfg(test)]
+mod tests {
+    use broker::id::NamespaceId;
+    use broker::topology::{
+        Action, NamespaceSpec, PermissionSpec, TopologyFact, TopologyLimits, UserSpec,
+    };
+
+    use super::*;
+    use crate::access::{ANONYMOUS, Grant, GrantPattern, OutsideLogin};
+
+    fn with_teams() -> Topology {
+        let mut topology = Topology::new(&[], |_| None, TopologyLimits::default());
+        for (id, name) in [(1, "red"), (2, "blue")] {
+            let (id, spec) = (NamespaceId(id), NamespaceSpec::new(name));
+            topology.apply(&TopologyFact::NamespaceSet { id, spec });
+        }
+        topology
+    }
+
+    #[test]
+    fn a_home_precedes_the_default_and_the_only_permission() {
+        for (home, permitted, expected) in [
+            (None, &[][..], "/"),
+            (None, &["red"], "red"),
+            (None, &["red", "/"], "/"),
+            (None, &["red", "blue"], "/"),
+            (Some("blue"), &["red", "blue", "/"], "blue"),
+            (Some("blue"), &["red"], "blue"),
+            (Some("deleted"), &["/"], "deleted"),
+        ] {
+            let mut topology = with_teams();
+            let spec = UserSpec {
+                home: home.map(Into::into),
+                ..UserSpec::created(ANONYMOUS)
+            };
+            topology.apply(&TopologyFact::UserSet(spec.clone()));
+            for name in permitted {
+                let id = topology.namespace(name).unwrap().id;
+                topology.apply(&TopologyFact::PermissionSet(PermissionSpec::everything(
+                    ANONYMOUS, id,
+                )));
+            }
+            for user in [User::stored(&spec), User::anonymous(Vec::new())] {
+                assert_eq!(
+                    user.choose_vhost(&topology, "/"),
+                    expected,
+                    "{home:?} {permitted:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn an_outside_user_has_the_home_of_its_tag_and_not_of_its_namesake() {
+        let mut topology = with_teams();
+        topology.apply(&TopologyFact::UserSet(UserSpec {
+            home: Some("blue".into()),
+            ..UserSpec::created("ann")
+        }));
+        for (tag, vhosts, expected) in [
+            ("", &["red", "red", "absent"][..], "red"),
+            ("", &["red", "%2F"], "/"),
+            ("", &["red", "blue"], "/"),
+            ("", &["red", "b*"], "/"),
+            ("home:red", &["*"], "red"),
+        ] {
+            let grant = |vhost: &&str| Grant {
+                vhost: GrantPattern::wildcard(vhost).unwrap(),
+                action: Action::Read,
+                name: GrantPattern::any(),
+                key: None,
+            };
+            let login = OutsideLogin {
+                backend: "oauth".into(),
+                tags: vec![tag.into()],
+                rights: RightsSource::Granted(
+                    Grants::new(vhosts.iter().map(grant).collect()).unwrap(),
+                ),
+                expires: None,
+            };
+            let user = User::outside("ann", login).unwrap();
+            assert_eq!(
+                user.choose_vhost(&topology, "/"),
+                expected,
+                "{tag} {vhosts:?}"
+            );
+        }
+    }
+}
