@@ -7,7 +7,7 @@
 use crate::id::Millis;
 
 /// An unused bucket holds the tokens of this time. A caller that comes this late loses nothing of its rate.
-const BURST_MS: u128 = 100;
+pub(crate) const BURST_MS: u128 = 100;
 /// Tokens are counted in thousandths, so that a millisecond adds a whole number at each rate.
 const PARTS: u128 = 1000;
 

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Dispatch, QueueDispatch};
 use crate::id::{AddressId, ConsumerGroupId, Millis};
 use crate::shard_state::{DeliveryLimits, QueueState};
-use crate::token_bucket::TokenBucket;
+use crate::token_bucket::{BURST_MS, TokenBucket};
 use crate::topology::Topology;
 
 pub(super) const UNLIMITED: u64 = u64::MAX;
@@ -27,6 +27,15 @@ const PRUNED_MIN: usize = 64;
 fn next_tick(bucket: &TokenBucket, per_second: u64) -> Option<Millis> {
     let ready = bucket.ready_at(per_second)?;
     Some(Millis(ready.0.next_multiple_of(TICK_MS)))
+}
+
+/// Takes tokens for deliveries. At a low rate, the first one after an idle time counts as late as the bucket allows.
+/// Otherwise the second one would come early, and a rate of 1 would deliver 11 messages in ten seconds.
+fn take(bucket: &mut TokenBucket, messages: u64, per_second: u64, now: Millis) {
+    let is_low = per_second < 1000 / BURST_MS as u64;
+    let is_first = messages > 0 && is_low && bucket.is_full(per_second, now);
+    let late_ms = if is_first { BURST_MS as u64 } else { 0 };
+    bucket.take(messages, per_second, now.plus(late_ms));
 }
 
 /// The state of a queue that has [`DeliveryLimits`].
@@ -122,7 +131,7 @@ impl QueueDispatch {
         if let Some(brake) = &mut self.brake
             && let Some(per_second) = brake.limits.per_second
         {
-            brake.bucket.take(messages, per_second, now);
+            take(&mut brake.bucket, messages, per_second, now);
             brake.allowance = brake.allowance.saturating_sub(messages);
         }
     }
@@ -175,7 +184,7 @@ impl GroupBrakes {
     /// Follows an [allowance](GroupBrakes::allowance) that is not [`UNLIMITED`].
     pub fn use_allowance(&mut self, reader: GroupReader, messages: usize, now: Millis) {
         if let Some((bucket, per_second)) = self.buckets.get_mut(&reader) {
-            bucket.take(messages as u64, *per_second, now);
+            take(bucket, messages as u64, *per_second, now);
         }
     }
 
