@@ -26,6 +26,7 @@ pub const GUIDES: &[&str] = &[
     "docs/operate/logins.md",
     "docs/operate/tls.md",
     "docs/operate/monitor.md",
+    "docs/operate/teams.md",
     "docs/operate/tenants.md",
     "docs/operate/definitions.md",
     "docs/operate/backup.md",
