@@ -4,6 +4,7 @@
 use broker::topology::{TopologyScope, UserSpec};
 use declarations::rocketmq::acl_decision::has_tag;
 use declarations::rocketmq::acl_subject::AclSubject;
+use gateway::access::ANONYMOUS;
 
 /// The virtual host of a team's administrator. `None` for an administrator of the server.
 #[derive(Clone, Copy)]
@@ -23,6 +24,9 @@ impl Team<'_> {
         let (Some(names), Some(user)) = (self.0, &subject.user) else {
             return Ok(());
         };
+        if [ANONYMOUS, "guest"].contains(&&*user.name) {
+            return Err("this user decides about the default logins of the whole server");
+        }
         let mut vhosts = names.topology().namespaces_of(user);
         if !self.has(user) || vhosts.any(|id| id != names.namespace()) {
             return Err("the user does not belong to this virtual host alone");
