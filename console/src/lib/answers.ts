@@ -13,6 +13,9 @@ export interface AlarmRow {
   resource: AlarmResource;
 }
 
+/** With `drift`, which only a check has, and with `refused`, nothing was changed. With `incomplete`, an object is held or the execution has stopped. */
+export type ApplyOutcome = "unchanged" | "drift" | "applied" | "refused" | "incomplete";
+
 /** An import with the notes about its objects. */
 export interface ApproximatedImport {
   /** The number of objects that exist as defined, by category. */
@@ -462,7 +465,7 @@ export interface DeathRow {
 export interface DefinitionNote {
   /** The field of the definitions that has the object, such as `queues`; `definitions` for the document itself. */
   category: string;
-  /** A queue or an exchange of this name exists with other values, and stays as it is. */
+  /** A queue, exchange or topic of this name exists with other values, and stays as it is. */
   differs?: boolean;
   /** RabbitMQ's import would use what is left out, and an application could tell. */
   is_noticed?: boolean;
@@ -476,6 +479,15 @@ export interface DefinitionNote {
 /** Only a preview names the objects that are created or changed. */
 export type DefinitionOutcome = "created" | "changed" | "refused" | "approximated";
 
+/** What differs between definitions and the server. */
+export interface DefinitionsPlan {
+  /** Why the execution has stopped. */
+  failure?: string;
+  outcome: ApplyOutcome;
+  /** The changes are in the order of their execution. */
+  steps: PlanStep[];
+}
+
 /** Anything that messages are sent to or read from. It has only the fields of its kind. */
 export interface DestinationRow {
   consumers?: number;
@@ -488,8 +500,12 @@ export interface DestinationRow {
   messages_ready?: number;
   messages_unacknowledged?: number;
   name: string;
+  /** How long the oldest waiting message of a queue, subscription or group has waited. */
+  oldest_age_seconds?: number;
   out_rate?: number;
   partitions?: number;
+  /** Only for queues, streams, subscriptions and groups. */
+  paused?: boolean;
   policy?: string | null;
   protocol?: string;
   topics?: string[];
@@ -798,6 +814,14 @@ export interface ExportedVhost {
   name: string;
 }
 
+/** A value that is not set is null, and a secret is `****`. */
+export interface FieldChange {
+  /** Such as `arguments.x-message-ttl`. */
+  field: string;
+  new: unknown;
+  old: unknown;
+}
+
 /** It has only the fields that its code needs. */
 export interface Finding {
   /** How its body begins, if that is text. Only for a user who may read from the queue. */
@@ -846,7 +870,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "jobs_paused" | "restore_unfinished" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "unroutable_dropped" | "redelivery_loop" | "dead_letter_loop" | "damage_reported" | "unread_removed" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "disk_stalled" | "publishers_slowed" | "vhost_full" | "backlog_blocks" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_selector_matches" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "login_backend_down" | "login_backend_slow" | "table_nearly_full" | "jobs_paused" | "restore_unfinished" | "short_cookie" | "held" | "data_on_no_volume" | "data_unused" | "log_damaged" | "unroutable_dropped" | "redelivery_loop" | "dead_letter_loop" | "paused" | "delivery_rate_reached" | "damage_reported" | "unread_removed" | "other";
 
 export interface FlowEdge {
   from: string;
@@ -980,6 +1004,10 @@ export interface GroupRow {
   /** Those that are connected. */
   members: number;
   name: string;
+  /** How long the oldest message has waited that it has neither consumed nor taken by POP. `null` if there is none. */
+  oldest_age_seconds: number | null;
+  /** An operator holds its deliveries back. */
+  paused: boolean;
   retries: number | null;
   topics: string[];
   /** Only in the lists of the HTTP API. */
@@ -1487,6 +1515,8 @@ export interface MqttSessionRow {
   dropped: number;
   /** How long it outlasts its connection; `null` for ever. */
   expiry_s: number | null;
+  /** An operator holds its deliveries back. */
+  paused: boolean;
   /** The queue that stores it. */
   queue: string;
   ready: number;
@@ -1609,6 +1639,23 @@ export interface PermittedKeys {
   write: string;
 }
 
+/** `hold` is a removal that would lose messages. `keep` is one that pruning never makes, and no drift. `ignore` is a part of the definitions without effect. */
+export type PlanAction = "create" | "change" | "remove" | "hold" | "keep" | "ignore" | "refuse";
+
+/** What a plan does with one object. */
+export interface PlanStep {
+  action: PlanAction;
+  /** The field of the definitions that has the object, such as `queues`; `definitions` for the document itself. */
+  category: string;
+  fields: FieldChange[];
+  /** The server has confirmed the change. */
+  is_done: boolean;
+  name: string;
+  /** Why the object is not as defined, or what the change means for clients. In English. */
+  reason?: string;
+  vhost: string | null;
+}
+
 export interface PolicyPreview {
   dead_ends: PreviewedDeadEnd[];
   displaced: DisplacedPolicies;
@@ -1690,14 +1737,22 @@ export interface QueueRow {
   history_ms: number | null;
   /** Dead letters stay until their target accepts them. */
   keeps_dead_letters: boolean;
+  /** The deliveries per second that its policies allow. */
+  max_delivery_rate: number | null;
+  /** `routing-key` or `header:NAME`, if messages with the same key are delivered one at a time. */
+  message_group_by: string | null;
   message_ttl_ms: number | null;
   messages_max: number | null;
   /** A nack counts towards the delivery limit, as before RabbitMQ 4.3. */
   nack_counts: boolean;
   name: string;
+  /** How long the oldest ready message has waited. `null` if none waits, and in a stream. */
+  oldest_age_seconds: number | null;
   operator_policy: string | null;
   /** `drop-head`, `reject-publish` or `reject-publish-dlx`. */
   overflow: string;
+  /** An operator holds its deliveries back. */
+  paused: boolean;
   pending_max: number | null;
   policy: string | null;
   priority_max: number | null;
@@ -2308,6 +2363,8 @@ export interface RabbitQueue {
   durable: boolean;
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
+  /** The time that the sender has given to the first message, in seconds since 1970. */
+  head_message_timestamp?: number | null;
   internal: boolean;
   internal_owner: boolean;
   /** Of quorum queues and streams, like `members` and `online`. */
@@ -2333,6 +2390,8 @@ export interface RabbitQueue {
   messages_unacknowledged_details?: RateDetails;
   name: string;
   node: string;
+  /** How long the oldest ready message has waited. RabbitMQ has no such field. */
+  oldest_age_seconds?: number;
   online?: string[];
   operator_policy: string | null;
   owner_pid?: string | null;
@@ -2370,6 +2429,8 @@ export interface RabbitQueueDetails {
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
   exclusive_consumer_tag: string | null;
+  /** The time that the sender has given to the first message, in seconds since 1970. */
+  head_message_timestamp?: number | null;
   idle_since?: string;
   incoming: [];
   internal: boolean;
@@ -2397,6 +2458,8 @@ export interface RabbitQueueDetails {
   messages_unacknowledged_details?: RateDetails;
   name: string;
   node: string;
+  /** How long the oldest ready message has waited. RabbitMQ has no such field. */
+  oldest_age_seconds?: number;
   online?: string[];
   operator_policy: string | null;
   owner_pid?: string | null;
@@ -2495,6 +2558,8 @@ export interface RabbitUser {
   /** Only for a user that RocketMQ's tools have disabled. */
   disabled?: boolean;
   hashing_algorithm: string;
+  /** The virtual host of the user's clients that name none. */
+  home?: string;
   limits: Record<string, number>;
   name: string;
   /** Empty if the user has no password. */
@@ -2764,7 +2829,7 @@ export interface ServerStatus {
   /** Absent on a single node. */
   cluster?: ClusterStatus;
   cluster_name: string;
-  /** Like the other totals, 0 on a node of a cluster that does not lead. */
+  /** Like the other totals, those of the whole cluster. */
   connections: number;
   data_dir: string;
   /** Absent if the system does not report the size of the disk. */
@@ -2780,6 +2845,8 @@ export interface ServerStatus {
   hold?: HoldStatus;
   /** An operator has suspended the listeners. */
   is_suspended: boolean;
+  /** No leader has answered, so the following totals and `protocols` are not those of the cluster. */
+  lacks_totals?: boolean;
   /** The last memory and disk alarms of this node, the latest first. */
   last_alarms: AlarmRow[];
   /** Absent if none is known. */
@@ -2941,8 +3008,12 @@ export interface SubscriberRow {
   consumers: number;
   /** It has a selector. */
   filtered: boolean;
+  /** How long the oldest ready message has waited. */
+  oldest_age_seconds: number | null;
   /** The topic, or a name with wildcards. */
   pattern: string;
+  /** An operator holds its deliveries back. */
+  paused: boolean;
   queue: string;
   ready: number;
   /** Of the only consumer. */
