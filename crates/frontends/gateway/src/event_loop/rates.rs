@@ -24,6 +24,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn rate_granted(&mut self, grant: RateGrant) {
         let session = grant.session;
         if self.rates.get_mut().accept(grant, self.now) {
+            // The end of the socket must not overtake the input that has waited.
+            if self.connections.is_read_paused(session) {
+                self.interrupt(session);
+            }
             self.with_frontend(session, |it, cx| it.rate_granted(session, cx));
         } else {
             self.connections.grant_served(grant);
@@ -45,11 +49,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// more. Returns whether the socket must wait for the input that was read before.
     #[cold]
     pub fn free_last_input(&mut self, session: SessionId) -> bool {
-        let has_waited = self.rates.get_mut().exempt(session);
-        if has_waited {
+        let must_wait = self.rates.get_mut().exempt(session);
+        if must_wait {
             self.interrupt(session);
             self.with_frontend(session, |it, cx| it.rate_granted(session, cx));
         }
-        has_waited
+        must_wait
     }
 }

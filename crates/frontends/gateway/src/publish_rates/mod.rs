@@ -272,9 +272,9 @@ impl PublishRates {
             .is_some_and(|it| it.is_limited)
     }
 
-    /// The session waits no more. Returns whether it has been waiting.
+    /// The session waits no more. Returns whether it may have input that has waited.
     pub fn exempt(&mut self, session: SessionId) -> bool {
-        self.exempt.insert(session) && self.leave_line(session)
+        self.exempt.insert(session) && (self.leave_line(session) || self.is_limited(session))
     }
 
     /// The session has ended, or has moved to a worker.
