@@ -18,7 +18,7 @@ const CRATES = new URL('../../crates/', import.meta.url).pathname;
 const SOURCES = {
   'admin/control/src': `addresses amqp_session bindings changes cluster#outage cluster#whose_file damage
     diagnosis#missing diagnosis#blocked diagnosis#certificates forgetting group_offsets groups object_change
-    operations plugins policy_overlaps policy_preview policy_rights users`,
+    operations pauses plugins policy_overlaps policy_preview policy_rights users`,
   'admin/control/src/bridges': 'change check peer_tests',
   'admin/control/src/diagnosis': 'jobs name_servers queues#volatile_targets queues#senders restores tables',
   'admin/control/src/messages': `browse dead_letter_path described_message explain explained_queue history
@@ -26,9 +26,10 @@ const SOURCES = {
   'admin/control/src/mqtt': 'mod retained sessions',
   'admin/control/src/rabbitmq': 'arguments limits parameters policy policy_keys users without_effect',
   'admin/control/src/rabbitmq/definitions': 'authorization#check declared ignored import plan rocketmq',
+  'admin/control/src/rabbitmq/definitions/apply': 'applicant contents draft file in_place mod prune snapshot',
   'admin/control/src/streams': 'changes',
   'admin/http/src':
-    'body bridges client_refusal declaration disabled limits messages policies troika users vhosts',
+    'body bridges client_refusal declaration disabled limits messages policies request#note_one_node troika users vhosts',
   'base/api/src': 'cluster ignored pair sites',
   'core/broker/src': 'refusal',
   'frontends/declarations/src': 'forbidden',

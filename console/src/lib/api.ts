@@ -48,15 +48,17 @@ export function path(...parts: string[]): string {
 }
 
 interface RequestOptions {
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
   headers?: Record<string, string>;
+  /** Gets the texts of the answer's `Warning` headers, such as the node that it covers. */
+  onWarnings?: ((texts: string[]) => void) | undefined;
 }
 
 export async function request<T>(
   method: Method,
   url: string,
   body?: unknown,
-  { signal, headers }: RequestOptions = {},
+  { signal, headers, onWarnings }: RequestOptions = {},
 ): Promise<T> {
   if (method !== 'GET') await tokenKnown;
   let response: Response;
@@ -65,14 +67,17 @@ export async function request<T>(
       method,
       signal: signal ?? null,
       headers: { 'X-Troika-Token': token, ...headers },
-      body: body === undefined ? null : JSON.stringify(body),
+      body: body instanceof Blob ? body : (JSON.stringify(body) ?? null),
     });
   } catch (error) {
     if (signal?.aborted) throw error;
     throw new RequestError(0, UNREACHABLE, '');
   }
   const text = await response.text();
-  if (response.ok) return (text === '' ? undefined : parseAnswer(text)) as T;
+  if (response.ok) {
+    onWarnings?.(response.headers.get('Warning')?.match(/(?<=299 - ")[^"]*/g) ?? []);
+    return (text === '' ? undefined : parseAnswer(text)) as T;
+  }
   const failure = readFailure(response.status, text);
   // The second one: the password has changed.
   if (['session_ended', 'not_authorized'].includes(failure.code)) onSessionEnded();
@@ -90,8 +95,11 @@ function readFailure(status: number, text: string): RequestError {
   }
 }
 
-export const get = <T>(url: string, signal?: AbortSignal): Promise<T> =>
-  request<T>('GET', url, undefined, signal ? { signal } : {});
+export const get = <T>(
+  url: string,
+  signal?: AbortSignal,
+  onWarnings?: RequestOptions['onWarnings'],
+): Promise<T> => request<T>('GET', url, undefined, { signal, onWarnings });
 
 /** A form for a new object would have replaced one. */
 export const EXISTS = 'exists';

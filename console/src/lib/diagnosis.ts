@@ -44,6 +44,8 @@ const PROBLEMS = [
   'damage_reported',
   'unread_removed',
   'held',
+  'paused',
+  'delivery_rate_reached',
   ...OF_CLUSTER,
 ] as const;
 

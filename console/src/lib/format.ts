@@ -85,6 +85,9 @@ export function duration(value: Known, units = 2): string {
   return shown.map(([number, unit]) => `${number} ${unit}`).join(' ');
 }
 
+/** How long a message has waited. */
+export const age = (seconds: Known): string => duration(seconds == null ? seconds : seconds * 1000);
+
 /** A short time. */
 export function milliseconds(value: Known): string {
   if (value == null) return UNKNOWN;

@@ -9,7 +9,7 @@ const { rawJSON, isRawJSON } = JSON as {
 const LONG_NUMBER = /\d{16}/;
 
 /** Fields whose values come from users. The pages show them and send them back, but never calculate. */
-const FOREIGN = ['arguments', 'definition', 'effective_policy_definition', 'headers'];
+const FOREIGN = ['arguments', 'definition', 'effective_policy_definition', 'headers', 'old', 'new'];
 
 /** Large numbers become objects that `JSON.stringify` writes as they were read. */
 export function parseExactly(text: string): unknown {

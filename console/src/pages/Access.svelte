@@ -41,6 +41,7 @@
             <th scope="col">{t('name')}</th>
             <th scope="col">{t('tags')}</th>
             <th scope="col">{t('vhosts')}</th>
+            <th scope="col">{t('home')}</th>
             <th scope="col" class="wide">{t('password')}</th>
           </tr>
         </thead>
@@ -50,6 +51,14 @@
               <th scope="row"><a class="name" href={to(['users', user.name])}>{user.name}</a></th>
               <td class="name">{user.tags.join(', ') || '–'}</td>
               <td class="name">{entered(user.name).join(', ') || t('user.vhosts.none')}</td>
+              <td class="name">
+                {user.home ?? '–'}
+                {#if user.home && permissions.data && !entered(user.name).includes(user.home)}<span
+                    class="badge"
+                  >
+                    {t('user.vhosts.none')}
+                  </span>{/if}
+              </td>
               <td class="wide">{t(user.password_hash ? 'yes' : 'no')}</td>
             </tr>
           {/each}

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { get, path } from '../lib/api';
   import { retains } from '../lib/backlog';
-  import { count, rate } from '../lib/format';
+  import { age, count, rate } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import { type Destination, type Kind, pageOf, typeOf, type Vhost } from '../lib/objects';
@@ -17,6 +17,7 @@
   import Pager from '../parts/Pager.svelte';
   import SortHeader from '../parts/SortHeader.svelte';
   import Title from '../parts/Title.svelte';
+  import VhostFilter from '../parts/VhostFilter.svelte';
 
   const KINDS: readonly Kind[] = ['queue', 'stream', 'subscription', 'exchange', 'topic', 'group'];
   const list = new Listing('name');
@@ -42,16 +43,7 @@
 
 <div class="tools">
   <NameFilter />
-  {#if hasVhosts}
-    <select
-      value={vhost}
-      aria-label={t('vhost')}
-      onchange={(event) => change({ vhost: event.currentTarget.value, page: undefined })}
-    >
-      <option value="">{t('vhost.all')}</option>
-      {#each vhosts.data ?? [] as { name } (name)}<option value={name}>{name}</option>{/each}
-    </select>
-  {/if}
+  <VhostFilter vhosts={vhosts.data} />
   <div class="tabs" role="group" aria-label={t('kind')}>
     {#each ['', ...KINDS] as one (one)}
       <button
@@ -96,6 +88,7 @@
               class="wide"
             />
             <SortHeader {list} field="lag" label={t('lag')} isNumber class="wide" />
+            <SortHeader {list} field="oldest_age_seconds" label={t('oldest.short')} isNumber class="wide" />
             <SortHeader {list} field="consumers" label={t('consumers')} isNumber class="wide" />
             <SortHeader {list} field="in_rate" label={t('rate.in')} isNumber />
             <SortHeader {list} field="out_rate" label={t('rate.out')} isNumber class="wide" />
@@ -108,6 +101,7 @@
                 <span class="marked">
                   <KindMark kind={row.kind} />
                   <a class="name" href={to(pageOf(row))}>{row.name || t('exchange.default')}</a>
+                  {#if row.paused}<span class="badge">{t('paused')}</span>{/if}
                 </span>
               </th>
               {#if hasVhosts}<td class="wide name">{row.vhost}</td>{/if}
@@ -119,6 +113,7 @@
               {/if}
               <td class="number wide">{count(row.messages_unacknowledged)}</td>
               <td class="number wide">{count(row.lag)}</td>
+              <td class="number wide">{age(row.oldest_age_seconds)}</td>
               <td class="number wide">{count(row.consumers)}</td>
               <td class="number">{rate(row.in_rate)}</td>
               <td class="number wide">{rate(row.out_rate)}</td>

@@ -13,10 +13,15 @@
   import Name from '../parts/Name.svelte';
   import Problem from '../parts/Problem.svelte';
   import Title from '../parts/Title.svelte';
+  import Warnings from '../parts/Warnings.svelte';
 
   const PAUSE_MS = 5000;
 
-  const report = polled((signal) => get<DiskReport>('/troika/disk', signal), PAUSE_MS);
+  let warnings = $state.raw<string[]>([]);
+  const report = polled(
+    (signal) => get<DiskReport>('/troika/disk', signal, (texts) => (warnings = texts)),
+    PAUSE_MS,
+  );
   const diagnosis = live(diagnose);
   const findings = $derived(diagnosis.error ? [] : (diagnosis.data?.findings.filter(isOfDisk) ?? []));
 </script>
@@ -64,6 +69,7 @@
 
   <section>
     <h2>{t('disk.owners')}</h2>
+    <Warnings {warnings} />
     {#if report.data.owners.length === 0}
       <p class="none">{t('top.none')}</p>
     {:else}

@@ -2,7 +2,7 @@
 <script lang="ts">
   import type { RatedGroup } from '../lib/answers';
   import { get, path, request } from '../lib/api';
-  import { count, rate } from '../lib/format';
+  import { age, count, rate } from '../lib/format';
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import { go, to } from '../lib/route.svelte';
@@ -14,6 +14,7 @@
   import GroupMembers from '../parts/GroupMembers.svelte';
   import GroupQueues from '../parts/GroupQueues.svelte';
   import KindMark from '../parts/KindMark.svelte';
+  import Pause from '../parts/Pause.svelte';
   import ResetGroup from '../parts/ResetGroup.svelte';
   import Title from '../parts/Title.svelte';
   import Trouble from '../parts/Trouble.svelte';
@@ -27,9 +28,12 @@
 
 <Title title={name} parent={{ label: t('page.destinations'), href: to(['queues'], { kind: 'group' }) }}>
   {#snippet mark()}<KindMark kind="group" />{/snippet}
-  {#snippet about()}<span class="name">{vhost}</span> · {t('kind.group.rocketmq')}{/snippet}
+  {#snippet about()}<span class="name">{vhost}</span> · {t('kind.group.rocketmq')}
+    {#if group.data?.group.paused}<span class="badge">{t('paused')}</span>{/if}
+  {/snippet}
   {#snippet actions()}
     <a class="button" href={to(['topology'], { vhost, focus: `group:${name}` })}>{t('page.topology')}</a>
+    <Pause {url} isPaused={group.data?.group.paused} ondone={() => group.reload()} />
     <button onclick={() => (dialog = 'change')} disabled={!group.data}>{t('change')}</button>
     <button onclick={() => (dialog = 'reset')} disabled={!group.data?.topics.length}>
       {t('group.reset')}
@@ -46,6 +50,10 @@
     <div>
       <dt>{t('lag')}</dt>
       <dd>{count(data.lag)}</dd>
+    </div>
+    <div>
+      <dt>{t('oldest')}</dt>
+      <dd>{age(data.oldest_age_seconds)}</dd>
     </div>
     <div>
       <dt>{t('rate.in')}</dt>

@@ -50,6 +50,11 @@
     order: given('order'),
   });
   let asked = $state(ofAddress());
+  // A team's user may not enter the default virtual host, and with only one has no field to choose it.
+  $effect(() => {
+    const names = vhosts.data?.map(({ name }) => name) ?? [];
+    if (asked.vhost === '/' && names[0] && !names.includes('/')) asked.vhost = names[0];
+  });
   /** The search in the address when this page last read or wrote it. */
   let followed: string | undefined;
   /** Counts the searches, so that a late answer does not replace a newer one. */

@@ -94,6 +94,7 @@
             <tr>
               <th scope="row">
                 <a class="name" href={to(['queues', row.vhost, row.queue])}>{row.client_id}</a>
+                {#if row.paused}<span class="badge">{t('paused')}</span>{/if}
               </th>
               <td>
                 {#if row.connected}

@@ -2,10 +2,11 @@
 <script lang="ts">
   import type { RabbitQueueDetails, ShownStream } from '../lib/answers';
   import { get, path, request } from '../lib/api';
-  import { count, rate, short } from '../lib/format';
+  import { age, count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf, Watched } from '../lib/history';
+  import type { Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
-  import { type Binding, kindOfQueue, subscriptionOf, typeOf } from '../lib/objects';
+  import { type Binding, type Destination, kindOfQueue, subscriptionOf, typeOf } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Bind from '../parts/Bind.svelte';
@@ -17,6 +18,7 @@
   import Failure from '../parts/Failure.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import OnDemand from '../parts/OnDemand.svelte';
+  import Pause from '../parts/Pause.svelte';
   import Publish from '../parts/Publish.svelte';
   import QueueElsewhere from '../parts/QueueElsewhere.svelte';
   import Settings from '../parts/EffectiveSettings.svelte';
@@ -37,6 +39,18 @@
     return loaded;
   });
   const bindings = live((signal) => get<Binding[]>(`${url}/bindings`, signal));
+  // RabbitMQ's answer does not say whether the queue is paused.
+  const paused = live(async (signal) => {
+    const exactly = `^${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}$`;
+    const query = new URLSearchParams({
+      kind: 'queue,stream,subscription',
+      name: exactly,
+      use_regex: 'true',
+      page: '1',
+    });
+    const { items } = await get<Page<Destination>>(`/troika/destinations${path(vhost)}?${query}`, signal);
+    return items.find((row) => row.name === name)?.paused;
+  });
 
   let dialog = $state<'publish' | 'move' | 'purge' | 'delete' | 'bind' | undefined>();
   const close = () => (dialog = undefined);
@@ -94,6 +108,7 @@
       {#if queue.data.exclusive}· {t('exclusive')}{/if}
       {#if queue.data.auto_delete}· {t('auto_delete')}{/if}
       {#if subscription}· <span class="name">{t('subscription.of', subscription)}</span>{/if}
+      {#if paused.data}<span class="badge">{t('paused')}</span>{/if}
       <Copy text={name} />
     {/if}
   {/snippet}
@@ -102,13 +117,14 @@
     <a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>
     <a class="button" href={to(['tail', vhost, 'queue', name])}>{t('tail')}</a>
     <button onclick={() => (dialog = 'publish')}>{t('publish')}</button>
+    <Pause url="/troika{url}" isPaused={paused.data} ondone={() => paused.reload()} />
     <button onclick={() => (dialog = 'move')}>{t('move')}</button>
     <button onclick={() => (dialog = 'purge')}>{t('purge')}</button>
     <button class="danger" onclick={() => (dialog = 'delete')}>{t('delete')}</button>
   {/snippet}
 </Title>
 
-<Failure error={queue.error} />
+<Failure error={queue.error ?? paused.error} />
 {#if queue.data}
   {const data = $derived(queue.data)}
   <Trouble {vhost} kind="queue" {name} />
@@ -127,6 +143,10 @@
       <dt>{t('unacknowledged')}</dt>
       <dd>{count(data.messages_unacknowledged)}</dd>
     </div>
+    {#if !isStream}<div>
+        <dt>{t('oldest')}</dt>
+        <dd>{age(data.oldest_age_seconds)}</dd>
+      </div>{/if}
     <div>
       <dt>{t('consumers')}</dt>
       <dd>{count(data.consumers)}</dd>

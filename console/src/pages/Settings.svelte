@@ -1,4 +1,4 @@
-<!-- The server itself. Most of it is for administrators. -->
+<!-- The server itself. Its configuration and its log are for administrators. -->
 <script lang="ts">
   import { change, route } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
@@ -19,23 +19,21 @@
   };
   type View = keyof typeof VIEWS;
   const all = Object.keys(VIEWS) as View[];
-  const offered = $derived(session.isAdministrator ? all : all.slice(0, 1));
+  const offered = $derived<View[]>(session.isAdministrator ? all : ['server', 'definitions', 'changes']);
   const view = $derived(offered.find((one) => one === route.query.get('view')) ?? 'server');
   const Shown = $derived(VIEWS[view]);
 
   /** The filters of one view mean nothing in another. */
   function choose(next: View) {
-    change({ view: next, name: undefined, page: undefined, sort: undefined });
+    change({ view: next, name: undefined, vhost: undefined, page: undefined, sort: undefined });
   }
 </script>
 
 <Title title={t('page.settings')} />
 
-{#if offered.length > 1}
-  <div class="tabs main" role="group" aria-label={t('page.settings')}>
-    {#each offered as one (one)}
-      <button aria-pressed={view === one} onclick={() => choose(one)}>{t(`settings.${one}`)}</button>
-    {/each}
-  </div>
-{/if}
+<div class="tabs main" role="group" aria-label={t('page.settings')}>
+  {#each offered as one (one)}
+    <button aria-pressed={view === one} onclick={() => choose(one)}>{t(`settings.${one}`)}</button>
+  {/each}
+</div>
 <Shown />

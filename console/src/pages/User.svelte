@@ -31,7 +31,9 @@
 </script>
 
 <Title title={name} parent={{ label: t('page.access'), href: to(['users']) }}>
-  {#snippet about()}{user.data?.tags.join(', ') || t('tags.none')}{/snippet}
+  {#snippet about()}{user.data?.tags.join(', ') || t('tags.none')}
+    {#if user.data?.home}· {t('home')}: <span class="name">{user.data.home}</span>{/if}
+  {/snippet}
   {#snippet actions()}
     <a class="button" href={to(['messages'], { view: 'explain', user: name })}>{t('user.explain')}</a>
     <button onclick={() => (dialog = 'change')} disabled={!user.data}>{t('user.change')}</button>
@@ -43,6 +45,11 @@
 
 <Failure error={user.error} />
 {#if user.data && permissions.data}
+  {const home = $derived(user.data.home)}
+  {#if home && !of(home)}
+    {const isGone = $derived(vhosts.data?.every((vhost) => vhost.name !== home))}
+    <p class="verdict warning name" role="note">{t(isGone ? 'home.gone' : 'home.closed', { home })}</p>
+  {/if}
   <section>
     <h2>{t('permissions')}</h2>
     <p class="none">{t('permissions.about')}</p>
@@ -86,7 +93,7 @@
     <h2>{t('limits')}</h2>
     <Limits
       url="/user-limits{path(name)}"
-      names={['max-connections', 'max-channels']}
+      own={['max-connections', 'max-channels']}
       values={user.data.limits}
       ondone={() => user.reload()}
     />

@@ -3,7 +3,7 @@
   import { get, path, request } from '../lib/api';
   import { count } from '../lib/format';
   import { live } from '../lib/live.svelte';
-  import type { Permission, Vhost } from '../lib/objects';
+  import type { Permission, UserRow, Vhost } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
@@ -20,6 +20,11 @@
     return all.find((vhost) => vhost.name === name) ?? get<Vhost>(url, signal);
   });
   const permissions = live((signal) => get<Permission[]>(`${url}/permissions`, signal));
+  const residents = live(async (signal) => {
+    const users = await get<UserRow[]>('/users?columns=name,home', signal);
+    return users.filter(({ home }) => home === name).map((user) => user.name);
+  });
+  const users = $derived(residents.data?.join(', '));
   let dialog = $state<'change' | 'delete' | undefined>();
   const close = () => (dialog = undefined);
 </script>
@@ -57,12 +62,13 @@
         <li><a class="name" href={to(['users', user])}>{user}</a></li>
       {/each}
     </ul>
+    {#if users}<p class="name">{t('home.of', { users })}</p>{/if}
   </section>
   <section>
     <h2>{t('limits')}</h2>
     <Limits
       url="/vhost-limits{path(name)}"
-      names={['max-connections', 'max-queues', 'max-stored-bytes']}
+      own={['max-connections', 'max-queues', 'max-stored-bytes']}
       values={vhost.data.limits}
       ondone={() => vhost.reload()}
     />
@@ -74,7 +80,9 @@
 {:else if dialog === 'delete'}
   <Confirm
     title={t('vhost.delete.title')}
-    loss={t('vhost.delete.loss', { count: vhost.data?.messages ?? 0 })}
+    loss="{t('vhost.delete.loss', { count: vhost.data?.messages ?? 0 })} {users
+      ? t('home.loss', { users })
+      : ''}"
     {name}
     verb={t('delete')}
     done={t('deleted', { name })}

@@ -8,16 +8,21 @@
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
+  import Warnings from './Warnings.svelte';
 
   /** As long before the end as the server warns. */
   const SOON_MS = 14 * 86_400_000;
-  const certificates = live((signal) => get<Certificate[]>('/troika/certificates', signal));
+  let warnings = $state.raw<string[]>([]);
+  const certificates = live((signal) =>
+    get<Certificate[]>('/troika/certificates', signal, (texts) => (warnings = texts)),
+  );
   const isDue = (expiry: number) => expiry - Date.now() < SOON_MS;
 </script>
 
 <section>
   <h2>{t('certificates')}</h2>
   <Failure error={certificates.error} />
+  <Warnings {warnings} />
   {#if certificates.data?.length === 0}
     <p class="none">{t('certificates.none')}</p>
   {:else if certificates.data}

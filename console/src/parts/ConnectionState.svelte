@@ -11,13 +11,4 @@
   const word = $derived(WORDS[state]);
 </script>
 
-<span class={{ blocked: state === 'blocked' }}>{word ? t(word) : state}</span>
-
-<style>
-  .blocked {
-    padding: 0.05rem 0.4rem;
-    border-radius: 4px;
-    background: var(--warning-ground);
-    font-weight: 600;
-  }
-</style>
+<span class={{ badge: state === 'blocked' }}>{word ? t(word) : state}</span>

@@ -19,13 +19,22 @@
   }
   const { vhosts, policy, isOperator, onclose, ondone }: Props = $props();
   const TARGETS = ['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges'] as const;
-  const LIMITS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'delivery-limit'];
+  const LIMITS = [
+    'message-ttl',
+    'expires',
+    'max-length',
+    'max-length-bytes',
+    'overflow',
+    'delivery-limit',
+    'max-delivery-rate',
+  ];
   const OTHERS = [
     'dead-letter-exchange',
     'dead-letter-routing-key',
     'alternate-exchange',
     'consumer-timeout',
     'max-age',
+    'message-group-by',
     'timeline',
     'delayed-retry-type',
     'delayed-retry-min',

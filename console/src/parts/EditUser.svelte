@@ -1,8 +1,9 @@
-<!-- Creates a user, or changes the tags and the password of one. -->
+<!-- Creates a user, or changes the tags, the home and the password of one. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, refuseExisting, request } from '../lib/api';
-  import type { UserRow } from '../lib/objects';
+  import { get, path, refuseExisting, request } from '../lib/api';
+  import { live } from '../lib/live.svelte';
+  import type { UserRow, Vhost } from '../lib/objects';
   import { go } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
@@ -20,6 +21,11 @@
   let password = $state('');
   const isKnown = (tag: string) => TAGS.some((known) => known === tag);
   let tags = $state<string[]>(user?.tags.filter(isKnown) ?? []);
+  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const oldHome = user?.home ?? '';
+  let home = $state(oldHome);
+  /** The virtual host of the old home may have been deleted. */
+  const homes = $derived(new Set(['', ...(vhosts.data ?? []).map(({ name }) => name), oldHome]));
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
@@ -28,7 +34,7 @@
     const secret = password || !user ? { password } : old;
     // Tags that have no checkbox stay, too, and all keep their order.
     const kept = user?.tags.filter((tag) => !isKnown(tag) || tags.includes(tag)) ?? [];
-    const change = { tags: [...new Set([...kept, ...tags])], ...secret };
+    const change = { tags: [...new Set([...kept, ...tags])], ...secret, ...(home !== oldHome && { home }) };
     const isDone = await action.run(async () => {
       if (!user) await refuseExisting('/users', name);
       await request('PUT', `/users${path(name)}`, change);
@@ -51,6 +57,13 @@
     <label>
       <span>{t(user ? 'password.new' : 'password')}</span>
       <input type="password" bind:value={password} required={!user} autocomplete="new-password" />
+    </label>
+    <label>
+      <span>{t('home')}</span>
+      <select bind:value={home}>
+        {#each homes as one (one)}<option value={one}>{one || t('home.none')}</option>{/each}
+      </select>
+      <small>{t('home.about')}</small>
     </label>
     <fieldset>
       <legend>{t('tags')}</legend>

@@ -1,7 +1,7 @@
 <!-- A JMS topic stores nothing: what flows through it, and the subscribers that hold its messages. -->
 <script lang="ts">
   import type { RatedTopic, SubscriberRow } from '../lib/answers';
-  import { count, rate, short } from '../lib/format';
+  import { age, count, rate, short } from '../lib/format';
   import { aligned, levels, type Line, rates, timesOf } from '../lib/history';
   import { kindOfQueue } from '../lib/objects';
   import { to } from '../lib/route.svelte';
@@ -77,6 +77,7 @@
             <th scope="col" class="wide">{t('messages.selector')}</th>
             <th scope="col" class="number">{t('ready')}</th>
             <th scope="col" class="number wide">{t('unacknowledged')}</th>
+            <th scope="col" class="number wide">{t('oldest')}</th>
           </tr>
         </thead>
         <tbody>
@@ -86,6 +87,7 @@
                 <span class="marked">
                   <KindMark kind={kindOfQueue(one.queue, undefined)} />
                   <a class="name" href={to(['queues', vhost, one.queue])}>{title(one)}</a>
+                  {#if one.paused}<span class="badge">{t('paused')}</span>{/if}
                 </span>
               </th>
               <td>
@@ -106,6 +108,7 @@
               <td class="wide name">{one.selector ?? (one.filtered ? t('yes') : '')}</td>
               <td class="number">{count(one.ready)}</td>
               <td class="number wide">{count(one.unacknowledged)}</td>
+              <td class="number wide">{age(one.oldest_age_seconds)}</td>
             </tr>
           {/each}
         </tbody>

@@ -8,11 +8,13 @@
 
   interface Props {
     url: string;
-    names: readonly ('max-connections' | 'max-channels' | 'max-queues' | 'max-stored-bytes')[];
+    /** Those besides the publish rates, which users and virtual hosts both have. */
+    own: readonly ('max-connections' | 'max-channels' | 'max-queues' | 'max-stored-bytes')[];
     values: Record<string, number>;
     ondone: () => void;
   }
-  const { url, names, values, ondone }: Props = $props();
+  const { url, own, values, ondone }: Props = $props();
+  const names = [...own, 'max-publish-rate', 'max-publish-bytes-rate'] as const;
   const action = new Action();
   /** RabbitMQ's tools set -1 for no limit. */
   const limits = Object.fromEntries(Object.entries(values).filter(([, value]) => value >= 0));
@@ -47,3 +49,4 @@
   {/each}
   <button disabled={action.isRunning}>{t('save')}</button>
 </form>
+<p class="none">{t('limits.rates')}</p>

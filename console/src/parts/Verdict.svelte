@@ -3,8 +3,9 @@
   import { request, UNAVAILABLE, UNREACHABLE } from '../lib/api';
   import { diagnose, subjectOf } from '../lib/diagnosis';
   import { live } from '../lib/live.svelte';
+  import { notify } from '../lib/notices.svelte';
   import { session } from '../lib/session.svelte';
-  import { t } from '../lib/words.svelte';
+  import { t, translated } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
@@ -80,7 +81,10 @@
     verb={t('damage.acknowledge')}
     done={t('damage.acknowledged')}
     isHarmless
-    run={() => request('DELETE', '/troika/damage')}
+    run={() =>
+      request('DELETE', '/troika/damage', undefined, {
+        onWarnings: (texts) => texts.forEach((text) => notify(translated(text))),
+      })}
     ondone={diagnosis.reload}
     onclose={() => (isAcknowledging = false)}
   />

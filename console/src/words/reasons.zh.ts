@@ -379,6 +379,14 @@ export const reasons: Record<string, string> = {
   'it is not connected': '它未连接',
   'it has not caught up': '它尚未追上进度',
   'it is a witness, which keeps its vote': '它是见证者，会保留投票权',
+  'this answer has only the {} of node {}': '此处只有节点 {2} 的{*1}',
+  log: '日志',
+  certificates: '证书',
+  'damage report': '损坏报告',
+  'list of owners': '占用者列表',
+  'no leader has answered, so this answer covers only node {}': '主节点没有响应，因此此处只包含节点 {1}',
+  'the list lacks the changes that node {} has recorded: it {}': '列表缺少节点 {1} 记录的变更：它{*2}',
+  'does not answer': '没有响应',
 
   // Refusals of the broker
   'no {} "{}"': '{*1}“{2}”不存在',
@@ -549,10 +557,6 @@ export const reasons: Record<string, string> = {
     '虚拟主机“{1}”正在使用中：按照配置，{2} 客户端使用它',
   'virtual host "{}" was deleted with {} delayed messages: they are lost':
     '虚拟主机“{1}”已被删除，其 {2} 条延迟消息已丢失',
-  'RocketMQ clients do not use virtual host "{}": see listeners.remoting_vhost':
-    'RocketMQ 客户端不使用虚拟主机“{1}”：请参阅 listeners.remoting_vhost',
-  'RocketMQ clients do not use virtual host {}: see listeners.remoting_vhost':
-    'RocketMQ 客户端不使用虚拟主机 {1}：请参阅 listeners.remoting_vhost',
   'group "{}" has connected members': '消费者组“{1}”仍有在线成员',
   'the offsets of too many groups are being moved; try again in a minute':
     '正在重置位点的消费者组过多；请一分钟后重试',
@@ -580,6 +584,14 @@ export const reasons: Record<string, string> = {
   'a super stream needs at least one partition': '超级流至少需要一个分区',
   'the argument {} is unknown, and left out': '未知参数 {1} 已被忽略',
   'the name of a publisher or consumer has 1 to {} bytes': '生产者或消费者名称的长度应为 1 到 {1} 字节',
+  'virtual host "{}" is still the home of users, whose clients are refused unless they name another: see `troika user list`':
+    '虚拟主机“{1}”仍是一些用户的归属虚拟主机，他们的客户端如果不指定其他虚拟主机将被拒绝：请查看 `troika user list`',
+  'the publish rate of the virtual host or the user is 0': '虚拟主机或用户的发布速率为 0',
+  'a paused queue can move its messages only to another queue': '已暂停的队列只能把消息移到另一个队列',
+  'a pause': '暂停',
+  'a delivery rate': '投递速率',
+  'order by key': '按键保序',
+  'a limit of publishes per second': '每秒发布数限制',
 
   // Policies
   'pattern should be regular expression but is invalid: {}': '模式不是有效的正则表达式：{1}',
@@ -669,6 +681,16 @@ export const reasons: Record<string, string> = {
   'the queue of a subscription; begin it with ^ and the start of the names':
     '某个订阅的队列；请以 ^ 和名称的开头作为模式的开头',
   'an exchange with other topics': '含有其他主题的交换机',
+  'no effect of message-group-by on {} "{}": only classic and quorum queues have message groups':
+    'message-group-by 对{*1}“{2}”不起作用：只有经典队列和仲裁队列有消息组',
+  'no effect of message-group-by on {} "{}" and {} more: only classic and quorum queues have message groups':
+    'message-group-by 对{*1}“{2}”及另外 {3} 个对象不起作用：只有经典队列和仲裁队列有消息组',
+  'no effect of message-group-by on {} {}{}: only classic and quorum queues have message groups':
+    'message-group-by 对{*1} {2}{3} 不起作用：只有经典队列和仲裁队列有消息组',
+  '{} applies only to classic and quorum queues': '{1} 只适用于经典队列和仲裁队列',
+  'number of deliveries per second': '每秒投递数',
+  'key of message groups. Must be routing-key or header:NAME':
+    '消息组的键。必须是 routing-key 或 header:NAME',
 
   // Messages
   'a topic has 1 to {} bytes, no wildcard or control character, and does not begin with $SYS/broker or $share':
@@ -882,6 +904,51 @@ export const reasons: Record<string, string> = {
   '{} (did you mean "{}"?)': '{1}（是否想写“{2}”？）',
   field: '字段',
   key: '键',
+  'only an administrator may apply this': '只有管理员可以应用此项',
+  'user "{}" may not enter virtual host "{}"': '用户“{1}”无权进入虚拟主机“{2}”',
+  'user "{}" needs the tag policymaker': '用户“{1}”需要 policymaker 标签',
+  'no effect of tracing: it is no definition': 'tracing 不起作用：它不属于定义',
+  'its secrets were not compared, and stay as they are: that needs the right to change it':
+    '它的机密内容未作比较，保持不变：比较需要修改它的权限',
+  'queue "{}" is exclusive to a connection': '队列“{1}”被一个连接独占',
+  'it has a permission that the file lacks, and only an administrator may remove that':
+    '它有一项文件里没有的权限，只有管理员可以删除该权限',
+  'it belongs to a migration': '它属于一次迁移',
+  'the administrator who applies a file must stay one': '应用文件的管理员必须仍是管理员',
+  'the last administrator must stay one': '最后一个管理员必须仍是管理员',
+  'the user also has a permission in "{}", which the file does not name; change a shared user by command, or in a file without virtual hosts':
+    '该用户在文件未列出的“{1}”中也有权限；请用命令或不含虚拟主机的文件修改共用的用户',
+  'it would lose messages by its new limits: {}; --discard-messages accepts that':
+    '新的限制会使它丢失 {1} 条消息；--discard-messages 表示接受这一点',
+  'again, because an auto-delete exchange ends with its last binding':
+    '再次执行，因为自动删除的交换机会随最后一个绑定一起消失',
+  'it is no JSON object': '它不是 JSON 对象',
+  'a password or a secret key must be a text': '密码或 SecretKey 必须是文本',
+  'it names no virtual host': '它没有指定虚拟主机',
+  'virtual host "{}" is not one of the file\'s': '虚拟主机“{1}”不在文件的虚拟主机之列',
+  'it is defined more than once, with different values': '它被定义了多次，且值不同',
+  'a client that declares it with the old arguments gets 406 PRECONDITION_FAILED: give it the new ones, or let it declare passively':
+    '用旧参数声明它的客户端会收到 406 PRECONDITION_FAILED：请让客户端改用新参数，或改为被动声明',
+  '{} from {} to {}': '{1} 从 {2} 改为 {3}',
+  'no policy could change {}, so that is not possible in place; use a new name, or delete the object first':
+    '策略无法做到（{*1}），因此不能原地更改；请使用新名称，或先删除该对象',
+  'an argument of this queue': '该队列的某个参数',
+  'the file names no virtual host, so there is none to prune': '文件没有指定虚拟主机，因此无从清理',
+  '{}, so this and the next changes of its kind may have been made':
+    '{*1}，因此这项及其后的同类变更可能已经执行',
+  'a message has arrived since the plan was made': '生成计划之后有新消息到达',
+  'only its users are pruned while a migration runs': '迁移进行期间只清理它的用户',
+  'another object of the file names it': '文件中的另一个对象引用了它',
+  'a permission of the file names it': '文件中的一项权限引用了它',
+  'it is the administrator who applies the file': '它是正在应用该文件的管理员',
+  "it belongs to the server's settings": '它来自服务器的配置',
+  'it is the last administrator': '它是最后一个管理员',
+  'it has rights in every virtual host': '它在所有虚拟主机中都有权限',
+  'it has not consumed all messages: {}': '它还有 {1} 条消息未消费',
+  'it has messages: {}': '它还有 {1} 条消息',
+  'delayed messages, or those of a held queue, may need it': '延迟消息或暂不删除的队列中的消息可能需要它',
+  'the server has too many delayed messages to tell whether one needs it':
+    '服务器上的延迟消息太多，无法判断是否有消息需要它',
 
   // Actions of the audit log
   'send to': '发送到',
@@ -952,6 +1019,12 @@ export const reasons: Record<string, string> = {
   'stop tracing': '停止跟踪',
   'test bridge': '测试桥接',
   'close connection': '关闭连接',
+  'pause queue': '暂停队列',
+  'resume queue': '恢复队列',
+  'pause group': '暂停消费者组',
+  'resume group': '恢复消费者组',
+  'configure queue': '配置队列',
+  'configure exchange': '配置交换机',
 
   // Parts of definitions
   definitions: '定义',
@@ -965,6 +1038,11 @@ export const reasons: Record<string, string> = {
   exchanges: '交换机',
   queues: '队列',
   bindings: '绑定',
+  topics: '主题',
+  'topic bindings': '主题绑定',
+  'consume modes': '消费模式',
+  'forbidden topics': '禁止消费的主题',
+  'key values': '键值配置',
 
   // Limits
   'ACL entries in one list': '一个列表中的 ACL 条目数',
@@ -1139,6 +1217,11 @@ export const reasons: Record<string, string> = {
   'queues that a policy creates for one name': '策略为一个名称创建的队列',
   'recalled messages that are not due yet': '尚未到期的已撤回消息',
   searches: '搜索',
+  'publishes of a stopped virtual host or user': '已停止的虚拟主机或用户的发布',
+  'messages per second of a user': '一个用户每秒的消息数',
+  'bytes per second of a user': '一个用户每秒的字节数',
+  'messages per second of a virtual host': '一个虚拟主机每秒的消息数',
+  'bytes per second of a virtual host': '一个虚拟主机每秒的字节数',
 };
 
 export const translate = translator(reasons);

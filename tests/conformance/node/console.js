@@ -51,6 +51,13 @@ async function call(method, path, data) {
   return reply;
 }
 
+const read = async (...path) => (await call('GET', path)).json();
+
+function chooseFile(label, objects) {
+  const buffer = Buffer.from(JSON.stringify(objects));
+  return field(label).setInputFiles({ name: 'definitions.json', mimeType: 'application/json', buffer });
+}
+
 function check() {
   assert.deepEqual(errors, []);
 }
@@ -280,23 +287,23 @@ async function save_forms_unchanged() {
   const policy = name('console-unchanged');
   const definition = '{"dead-letter-exchange":"","dead-letter-routing-key":" 1","max-length":9007199254740993}';
   await call('PUT', ['policies', '/', policy], Buffer.from(`{"pattern":"^${policy}$","definition":${definition}}`));
-  const read = async (...path) => (await call('GET', path)).text();
+  const readText = async (...path) => (await call('GET', path)).text();
   const save = async () => {
     await button('Save').last().click();
     await dialog().waitFor({ state: 'detached' });
   };
-  const before = await read('policies', '/', policy);
+  const before = await readText('policies', '/', policy);
   assert.ok(before.includes('9007199254740993'), before);
   await page.goto(at('policies'));
   await page.getByRole('row').filter({ hasText: policy }).getByRole('button', { name: 'Change' }).click();
   await save();
-  assert.equal(await read('policies', '/', policy), before);
+  assert.equal(await readText('policies', '/', policy), before);
 
   const user = name('console-hashed');
   const hash = Buffer.alloc(68).toString('base64');
   const secret = { password_hash: hash, hashing_algorithm: 'rabbit_password_hashing_sha512' };
   await call('PUT', ['users', user], { ...secret, tags: 'own,management,monitoring' });
-  const stored = await read('users', user);
+  const stored = await readText('users', user);
   await page.goto(at('users', user));
   await button('Edit user').click();
   await save();
@@ -308,7 +315,7 @@ async function save_forms_unchanged() {
   await button('Create').click();
   await dialog().getByText('This name is taken').waitFor();
   await button('Cancel').click();
-  assert.equal(await read('users', user), stored);
+  assert.equal(await readText('users', user), stored);
   check();
 }
 
@@ -564,12 +571,7 @@ async function preview_and_import_definitions() {
       { vhost: '/', name: hostile, arguments: { 'x-max-length': 'many' } },
     ],
   };
-  const choose = (objects) =>
-    page.locator('input[type=file]').setInputFiles({
-      name: 'definitions.json',
-      mimeType: 'application/json',
-      buffer: Buffer.from(JSON.stringify(objects)),
-    });
+  const choose = (objects) => chooseFile('Import a file', objects);
   await page.goto(at('settings', { view: 'definitions' }));
   await choose(definitions);
   await page.getByRole('row').filter({ hasText: queue }).getByText('New').waitFor();
@@ -582,6 +584,148 @@ async function preview_and_import_definitions() {
   await channel.close();
   await button('Audit log').click();
   await page.getByRole('row').filter({ hasText: queue }).getByText('guest').waitFor();
+  check();
+}
+
+/** The name of a team's virtual host, and of its user. */
+const team = name('console-team');
+
+async function give_a_team_a_home_and_rates() {
+  await call('PUT', ['vhosts', team], {});
+  await page.goto(at('users'));
+  await button('New user').click();
+  await field('Name').first().fill(team);
+  await field('Password').fill('secret');
+  await dialog().getByLabel(/^Home/).selectOption(team);
+  await button('Create').click();
+  const warning = page.getByRole('note').filter({ hasText: 'no permission in its home' });
+  await warning.waitFor();
+  await call('PUT', ['permissions', team, team], { configure: '.*', write: '.*', read: '.*' });
+  await warning.waitFor({ state: 'detached' });
+  const edit = async (label, change) => {
+    await button(label).click();
+    await change();
+    await dialog().getByRole('button', { name: 'Save' }).click();
+    await dialog().waitFor({ state: 'detached' });
+  };
+  const limit = async (label, value) => {
+    await field(label).fill(value);
+    const saved = page.waitForResponse((reply) => reply.url().includes('-limits/'));
+    await field(label).press('Enter');
+    await saved;
+  };
+  await limit('Published messages per second', '100');
+  await edit('Edit user', () => dialog().getByLabel(/^Home/).selectOption(''));
+  assert.equal((await read('users', team)).home, undefined);
+  await page.reload();
+  await edit('Edit user', () => dialog().getByLabel(/^Home/).selectOption(team));
+  // Saving another field keeps the home and the limits.
+  await edit('Edit user', () => dialog().getByRole('checkbox', { name: /^management/ }).check());
+  const { home, limits, tags } = await read('users', team);
+  assert.deepEqual([home, limits, tags], [team, { 'max-publish-rate': 100 }, ['management']]);
+
+  await page.goto(at('vhosts', team));
+  await page.getByText(`It is the home of ${team}.`).waitFor();
+  await limit('Published bytes per second', '5000000');
+  await edit('Edit virtual host', () => field('Description').fill('A team'));
+  assert.deepEqual((await read('vhosts', team)).limits, { 'max-publish-bytes-rate': 5000000 });
+  check();
+}
+
+async function pause_a_queue_and_a_group() {
+  const queue = name('console-paused (1)');
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue(queue);
+  const badge = page.getByRole('main').getByText('Paused', { exact: true });
+  const confirm = async (verb) => {
+    await button(verb).click();
+    await dialog().getByRole('button', { name: verb }).click();
+    await badge.waitFor({ state: verb === 'Pause' ? 'visible' : 'detached' });
+  };
+  await page.goto(at('queues', '/', queue));
+  await confirm('Pause');
+  channel.sendToQueue(queue, Buffer.from('waits'));
+  await channel.waitForConfirms();
+  assert.equal(await channel.get(queue), false);
+  await page.goto(at('queues', { name: queue }));
+  const row = page.getByRole('row').filter({ has: page.getByText('Paused', { exact: true }) });
+  // The age of the message.
+  await row.getByRole('cell', { name: /^\d+ s$/ }).waitFor();
+  await row.getByRole('link').click();
+  await confirm('Resume');
+  assert.equal((await channel.get(queue, { noAck: true })).content.toString(), 'waits');
+  await channel.close();
+
+  await call('PUT', ['troika', 'groups', team, 'billing'], {});
+  await page.goto(at('groups', team, 'billing'));
+  await confirm('Pause');
+  assert.equal((await read('troika', 'groups', team, 'billing')).group.paused, true);
+  check();
+}
+
+async function switch_to(user, password) {
+  await button('Log out').click();
+  await field('User').fill(user);
+  await field('Password').fill(password);
+  await button('Log in').click();
+  await button('Log out').waitFor();
+}
+
+async function apply_a_file_as_a_team() {
+  const put = (queue, data) => call('PUT', ['queues', team, queue], { durable: true, ...data });
+  const queues = async () => (await read('queues', team)).map((queue) => queue.name).sort();
+  await put('orders', { arguments: { 'x-message-ttl': 60000 } });
+  await put('full');
+  const message = { properties: {}, routing_key: 'full', payload: 'stays', payload_encoding: 'string' };
+  await call('POST', ['exchanges', team, 'amq.default', 'publish'], message);
+  await page.goto(at('settings', { view: 'definitions' }));
+  await switch_to(team, 'secret');
+  await chooseFile('Apply a file', {
+    queues: [{ vhost: team, name: 'orders', durable: true, arguments: { 'x-message-ttl': 90000 } }],
+    topics: [{ vhost: team, name: 'payments', config: { readQueueNums: 4, writeQueueNums: 4 } }],
+    groups: [{ vhost: team, name: 'billing' }],
+  });
+  await page.getByText('arguments.x-message-ttl: 60000 → 90000').waitFor();
+  await button('Apply').click();
+  await page.getByText('The file was applied').waitFor();
+  assert.equal((await read('queues', team, 'orders')).arguments['x-message-ttl'], 90000);
+  assert.equal((await read('troika', 'topics', team, 'payments')).partitions.length, 4);
+
+  const step = (queue, text) => page.getByRole('row').filter({ hasText: queue }).filter({ hasText: text }).waitFor();
+  const prune = async () => {
+    await button('Apply').click();
+    const apply = dialog().getByRole('button', { name: 'Apply' });
+    assert.ok(await apply.isDisabled());
+    await dialog().getByRole('textbox').fill('definitions.json');
+    await apply.click();
+    await dialog().waitFor({ state: 'detached' });
+  };
+  await page.getByLabel('Prune:').check();
+  await step('full', 'Held');
+  // The plan that the user has seen does not remove this one.
+  await put('late');
+  await prune();
+  await page.getByText('nothing was applied').waitFor();
+  assert.deepEqual(await queues(), ['full', 'late', 'orders']);
+  await prune();
+  await page.getByText('does not match the file yet').waitFor();
+  await step('late', 'done');
+  assert.deepEqual(await queues(), ['full', 'orders']);
+  // The browser reports the status 409 itself.
+  errors = errors.filter((error) => !error.includes('409'));
+
+  await button('Audit log').click();
+  await step('orders', 'configure queue');
+  assert.equal(await page.getByText(name('console-imported')).count(), 0);
+  // As in a cluster with a silent node.
+  await page.route('**/troika/changes?*', async (route) => {
+    const response = await route.fetch();
+    const warning = '299 - "the list lacks the changes that node b has recorded: it does not answer"';
+    await route.fulfill({ response, headers: { ...response.headers(), warning } });
+  });
+  await page.getByRole('note').filter({ hasText: 'that node b has recorded' }).waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await switch_to('guest', 'guest');
   check();
 }
 
@@ -607,8 +751,7 @@ async function download_the_report() {
   const names = (rows) => rows.map((row) => row.name);
   assert.ok(names(report.queues.find(({ vhost }) => vhost === '/').longest).includes(name('console-target')));
   assert.ok(report.connections.some(({ client }) => client.includes('console-scenario')));
-  // A change is in the history of the node that led.
-  assert.equal(names(report.changes).includes(name('console-imported')), !args.follower);
+  assert.ok(names(report.changes).includes(name('console-imported')));
   assert.ok(report.settings.some(({ key }) => key === 'amqp.heartbeat'));
   assert.ok(report.log.some((line) => line.includes('listening at')));
   assert.ok(Array.isArray(report.diagnosis.findings));
@@ -780,6 +923,7 @@ const PAGES = [
   ['exchanges', '/', 'amq.topic'],
   ['exchanges', '/', hostile],
   ['groups', '/', name('console-group')],
+  ['groups', team, 'billing'],
   ['messages'],
   ['messages', { vhost: '/', queue: hostile }],
   ['messages', { view: 'scheduled' }],
@@ -875,6 +1019,9 @@ run(
   create_a_group_and_change_its_retries,
   see_what_a_user_may_do,
   preview_and_import_definitions,
+  give_a_team_a_home_and_rates,
+  pause_a_queue_and_a_group,
+  apply_a_file_as_a_team,
   read_the_log,
   download_the_report,
   jump_to_an_object,

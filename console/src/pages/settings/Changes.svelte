@@ -1,15 +1,19 @@
 <!-- Who changed what, and when. -->
 <script lang="ts">
   import type { AuditRow as Change } from '../../lib/answers';
-  import { get } from '../../lib/api';
+  import { get, path } from '../../lib/api';
   import { Listing, type Page } from '../../lib/listing';
   import { live } from '../../lib/live.svelte';
+  import type { Vhost } from '../../lib/objects';
+  import { route } from '../../lib/route.svelte';
   import { scrollsByKeys } from '../../lib/scrolling';
   import { t, translated } from '../../lib/words.svelte';
   import Failure from '../../parts/Failure.svelte';
   import NameFilter from '../../parts/NameFilter.svelte';
   import Pager from '../../parts/Pager.svelte';
   import Time from '../../parts/Time.svelte';
+  import VhostFilter from '../../parts/VhostFilter.svelte';
+  import Warnings from '../../parts/Warnings.svelte';
 
   const list = new Listing('-time');
   /** Some protocols create what a client uses. */
@@ -17,12 +21,19 @@
     if (way === 'broker') return 'change.broker';
     return way === 'operator' ? 'change.operator' : 'change.first_use';
   };
-  const changes = live((signal) => get<Page<Change>>(`/troika/changes?${list.parameters()}`, signal));
+  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhost = $derived(route.query.get('vhost'));
+  const url = $derived(`/troika/changes${vhost ? path(vhost) : ''}`);
+  let warnings = $state.raw<string[]>([]);
+  const changes = live((signal) =>
+    get<Page<Change>>(`${url}?${list.parameters()}`, signal, (texts) => (warnings = texts)),
+  );
 </script>
 
 <p class="none">{t('changes.about')}</p>
-<div class="tools"><NameFilter /></div>
+<div class="tools"><NameFilter /><VhostFilter vhosts={vhosts.data} /></div>
 <Failure error={changes.error} />
+<Warnings {warnings} />
 {#if changes.data?.items.length === 0}
   <p class="empty">{changes.data.total_count === 0 ? t('changes.none') : t('filter.empty')}</p>
 {:else if changes.data}

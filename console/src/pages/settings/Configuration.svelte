@@ -9,8 +9,12 @@
   import Failure from '../../parts/Failure.svelte';
   import NameFilter from '../../parts/NameFilter.svelte';
   import SettingValue from '../../parts/SettingValue.svelte';
+  import Warnings from '../../parts/Warnings.svelte';
 
-  const settings = live((signal) => get<Setting[]>('/troika/settings', signal));
+  let warnings = $state.raw<string[]>([]);
+  const settings = live((signal) =>
+    get<Setting[]>('/troika/settings', signal, (texts) => (warnings = texts)),
+  );
   const text = $derived(route.query.get('name') ?? '');
   const isShort = $derived(route.query.get('set') === 'true');
   const shown = $derived(
@@ -29,6 +33,7 @@
   </label>
 </div>
 <Failure error={settings.error} />
+<Warnings {warnings} />
 {#if shown?.length === 0}
   <p class="empty">{t('filter.empty')}</p>
 {:else if shown}

@@ -7,6 +7,7 @@
   import { t } from '../../lib/words.svelte';
   import Failure from '../../parts/Failure.svelte';
   import NameFilter from '../../parts/NameFilter.svelte';
+  import Warnings from '../../parts/Warnings.svelte';
 
   const LINES_MAX = 2000;
   /** Colours for terminals. */
@@ -14,12 +15,13 @@
   /** Pixels from the end at which the reader is taken to follow it. */
   const END = 40;
 
+  let warnings = $state.raw<string[]>([]);
   let next = 0;
   let lines = $state.raw<string[]>([]);
   let place = $state<HTMLElement>();
 
   const log = live(async (signal) => {
-    const news = await get<LogExcerpt>(`/troika/log?from=${next}`, signal);
+    const news = await get<LogExcerpt>(`/troika/log?from=${next}`, signal, (texts) => (warnings = texts));
     next = news.next;
     if (news.lines.length === 0) return;
     const isAtEnd = !place || place.scrollHeight - place.scrollTop - place.clientHeight < END;
@@ -36,6 +38,7 @@
 
 <div class="tools"><NameFilter label={t('log.filter')} /></div>
 <Failure error={log.error} />
+<Warnings {warnings} />
 <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
 <pre
   bind:this={place}

@@ -1,1 +1,0 @@
-import{Bn as e,Nn as t,Pn as n,Un as r,Vn as i,gn as a,hn as o,jn as s,kn as c,vn as l,x as u}from"../console.js";var d=l(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(l,f){i(f,!0);var p=d(),m=s(p),h=t(m,!0),g=n(m,2);u(g,{get text(){return f.text}}),r(p),c(e=>o(h,e),[()=>f.text.trimEnd()]),a(l,p),e()}export{f as t};
