@@ -44,6 +44,7 @@ mod scenarios;
 mod space;
 mod steady;
 mod stream;
+mod teams;
 mod traces;
 mod training;
 mod warmup;
@@ -60,7 +61,7 @@ pub const USAGE: &str =
     "       cargo xtask bench [amqp] [openwire] [rocketmq] [mqtt] [stream] [memory] [scale] [traces] [latency]
                          [cloud] [replication] [failover] [machines] [machines-clusters] [machines-quorum]
                          [backup] [instructions] [proxy] [lite-topics] [space] [bystander] [elections]
-                         [migration] [peer --address IP:PORT --pid N]
+                         [migration] [teams] [peer --address IP:PORT --pid N]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--warmup-max N] [--starts N] [--troika FILE] [--baseline FILE] [--packaged FILE] [--scale X]";
 
@@ -71,7 +72,7 @@ pub const HELP: &str =
         and machines-quorum (one beside RabbitMQ's quorum queues).
         Only by name: backup, which needs 16 GB of disk; and, only printed, peer (beside a running AMQP broker),
         instructions, proxy, space, lite-topics (the memory of 100,000 idle ones, beside RocketMQ),
-        migration (a backlog of RabbitMQ, beside its own shovel),
+        migration (a backlog of RabbitMQ, beside its own shovel), teams (two teams beside one that floods),
         bystander (a small client beside a big one) and elections (the same loads on three nodes)
         --scale X    for these two: 1 is a million messages, 50,000 queues and 10,000 clients (1)
         --address A  where the peer takes the user guest, and --pid N its process on this machine
@@ -130,13 +131,15 @@ pub enum BenchSubject {
     Elections,
     /// The move of a backlog from RabbitMQ, beside its own shovel.
     Migration,
+    /// What two teams notice of a third that floods.
+    Teams,
     Instructions,
     /// Any running AMQP broker.
     Peer,
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 24] = [
+    const ALL: [BenchSubject; 25] = [
         BenchSubject::Amqp,
         BenchSubject::Mqtt,
         BenchSubject::Stream,
@@ -159,6 +162,7 @@ impl BenchSubject {
         BenchSubject::Bystander,
         BenchSubject::Elections,
         BenchSubject::Migration,
+        BenchSubject::Teams,
         BenchSubject::Instructions,
         BenchSubject::Peer,
     ];
@@ -169,6 +173,7 @@ impl BenchSubject {
             self,
             BenchSubject::Instructions
                 | BenchSubject::Migration
+                | BenchSubject::Teams
                 | BenchSubject::Peer
                 | BenchSubject::LiteTopics
                 | BenchSubject::Proxy
@@ -203,6 +208,7 @@ impl BenchSubject {
             BenchSubject::Elections => "elections",
             BenchSubject::Instructions => "instructions",
             BenchSubject::Migration => "migration",
+            BenchSubject::Teams => "teams",
             BenchSubject::Peer => "peer",
         }
     }
@@ -346,6 +352,10 @@ impl BenchPlan {
                 "--scale is only for bystander and elections\n{USAGE}"
             ));
         }
+        let is_other_option = |word: &&str| word.starts_with("--") && *word != "--troika";
+        if plan.subjects == [BenchSubject::Teams] && words.iter().any(is_other_option) {
+            return Err(format!("teams has only the option --troika\n{USAGE}"));
+        }
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
@@ -401,7 +411,11 @@ fn number(word: &str, value: &str) -> Result<u64, String> {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = BenchPlan::parse(words)?;
-    let in_namespaces = [BenchSubject::Space, BenchSubject::Backup];
+    let in_namespaces = [
+        BenchSubject::Space,
+        BenchSubject::Backup,
+        BenchSubject::Teams,
+    ];
     if in_namespaces.iter().any(|it| plan.subjects.contains(it)) || plan.has_scenes() {
         // It may start this program again, so it precedes all measurements.
         conformance::toolchain::rights::acquire()?;
@@ -435,6 +449,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Instructions => println!("{}", instructions::line()?),
             BenchSubject::Proxy => proxy::run(&plan, &troika_binary(plan.troika.as_deref())?)?,
             BenchSubject::Migration => migration::run(&plan)?,
+            BenchSubject::Teams => teams::run(&plan)?,
             BenchSubject::Peer => peer::run(&plan)?,
         }
     }

@@ -50,6 +50,7 @@ mod several_clusters;
 pub mod soak;
 mod status;
 mod streams;
+pub mod teams;
 mod two_machines;
 mod upgrade;
 mod watching;
@@ -108,6 +109,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         xa::SCENARIOS,
         pop::SCENARIOS,
         streams::SCENARIOS,
+        teams::SCENARIOS,
         masters_applications::SCENARIOS,
         masters_recipe::SCENARIOS,
         masters_rounds::SCENARIOS,

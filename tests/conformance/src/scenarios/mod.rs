@@ -206,6 +206,7 @@ const LONGEST: &[&str] = &[
     "amqp_shovel_rounds",
     "cluster faults",
     "cluster soak",
+    "cluster keeps three teams",
     "cluster of two",
     "networks.",
     "console",

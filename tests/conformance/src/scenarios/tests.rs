@@ -229,6 +229,7 @@ fn every_program_on_disk_is_run() {
         "cluster.Mqadmin".into(),
         "cluster.SharedTopicLoad".into(),
         "cluster.Steps".into(),
+        "cluster.Team".into(),
         cluster::RECIPE_CLIENT.into(),
     ]);
     run.extend(cluster::WATCHERS.map(String::from));

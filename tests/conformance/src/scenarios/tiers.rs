@@ -49,6 +49,7 @@ const SLOW_REPEATS: &[(&str, &[&str])] = &[
         "cluster elects under XA, jobs and STOMP",
         "xa.Managed openwire-boot-xa",
     ]),
+    ("cluster keeps three teams apart", &["guide docs/operate/teams.md", "pauses", "teams"]),
     ("cluster of two, gRPC client for Node.js", &["cluster of two, recipe of RocketMQ's masters"]),
     ("cluster of two, Spring Cloud Alibaba's binder", &[
         "cluster of two, recipe of RocketMQ's masters",
