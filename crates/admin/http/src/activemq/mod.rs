@@ -230,20 +230,16 @@ impl ActivemqSite {
     }
 }
 
-/// The virtual host in which a user works, as over OpenWire. `None` if its home does not exist.
+/// The virtual host in which a user works. `None` if its home does not exist.
 fn namespace_of(
     login: &ApiUser,
     node: &ApiNode,
     topology: &Topology,
 ) -> Result<Option<NamespaceId>, LoopEnded> {
     let default = queries::namespace_of(&node.control.handle, Protocol::Openwire)?;
-    // The control socket asks without a user, and is no anonymous client.
-    if !login.identity.is_proven() {
-        return Ok(Some(default));
-    }
     let name = login
         .identity
-        .choose_vhost(topology, topology.namespace_name(default));
+        .choose_api_vhost(topology, topology.namespace_name(default));
     Ok(topology.namespace(name).map(|it| it.id))
 }
 

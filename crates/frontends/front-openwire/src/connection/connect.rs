@@ -152,7 +152,11 @@ fn choose_vhost<'c>(
     scope: &OpenwireScope<'_, 'c>,
 ) -> Result<&'c Namespace, OpenwireError> {
     let (client, topology) = (&*scope.client, scope.cx.topology);
-    let name = user.choose_vhost(topology, topology.namespace_name(client.default_namespace));
+    let default = topology.namespace_name(client.default_namespace);
+    let name = match scope.cx.connections.local_user(scope.session) {
+        Some(opener) => opener.choose_api_vhost(topology, default),
+        None => user.choose_vhost(topology, default),
+    };
     if let Some(host) = client
         .expected_vhost
         .as_deref()

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 use broker::topology::{NamespaceAccess, Topology};
 
-use super::{Grants, RightsSource, User, UserKind};
+use super::{ADMINISTRATOR, Grants, RightsSource, User, UserKind};
 
 /// Begins the tag by which a login backend gives a user a home.
 const HOME_TAG: &str = "home:";
@@ -46,6 +46,17 @@ impl User {
             RightsSource::Granted(_) | RightsSource::Asked(_) => None,
         };
         only.unwrap_or(default)
+    }
+
+    /// For ActiveMQ's HTTP API, and the connections that it opens. An administrator manages the default virtual host
+    /// without a permission, so only a home moves it.
+    pub fn choose_api_vhost<'a>(&'a self, topology: &'a Topology, default: &'a str) -> &'a str {
+        if !self.has_tag(ADMINISTRATOR) {
+            return self.choose_vhost(topology, default);
+        }
+        // The control socket asks without a user, and is no anonymous client.
+        let home = self.home(topology).filter(|_| self.is_proven());
+        home.unwrap_or(default)
     }
 
     /// For a protocol whose clients always send a name: an empty one names no virtual host, and there is no default.

@@ -263,7 +263,7 @@ impl Mbean {
 pub(super) struct MbeanServer<'r> {
     pub user: &'r ActivemqUser,
     pub topology: Topology,
-    /// The virtual host that the user would enter over OpenWire.
+    /// The virtual host of the user.
     pub namespace: NamespaceId,
     pub broker: ActivemqReport,
     /// Of the messages in memory.
