@@ -167,7 +167,9 @@ pub(super) fn parameter(request: &ApiRequest) -> ApiResult<RabbitVhostParameter>
     let mut row = find_parameter(request, request.path("component"))?;
     let stored = (request.scope()).and_then(|it| it.component_parameter(row.component, &row.name));
     let user = request.user.identity.id();
-    if let Some(value) = stored.and_then(|it| control::bridges::for_creator(it, user)) {
+    if let Some(value) =
+        stored.and_then(|it| control::bridges::for_creator(it, user, &request.topology))
+    {
         row.value = ComponentValue::Bridge(value);
     }
     list::reply_one(request, row)

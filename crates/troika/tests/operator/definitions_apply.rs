@@ -219,6 +219,19 @@ fn only_its_creator_reads_the_password_of_a_bridge_back() {
             read(&ann).to_string(),
             value.to_string().replace("sesame", "****")
         );
+        // Nor is it to take over the name of the creator.
+        assert_eq!(put(api, &ann, path, &value).status, 204);
+        assert_eq!(read(&ann), value);
+        assert_eq!(call(api, GUEST, "DELETE", "/users/ann", "").status, 204);
+        add_user(api, "ann", "administrator", ".*");
+        let masked = read(&ann);
+        assert_eq!(put(api, &ann, path, &masked).status, 204);
+        for shown in [masked, read(&ann)] {
+            assert_eq!(
+                shown.to_string(),
+                value.to_string().replace("sesame", "****")
+            );
+        }
     }
 }
 

@@ -245,19 +245,6 @@ impl<'a> NamedBridge<'a> {
         }
     }
 
-    /// The password of another user's bridge is not for other queues and exchanges of its peer.
-    fn check_passwords(&self, user: &str, kind: BridgeKind, value: &Value) -> Result<(), String> {
-        let known = self
-            .scope
-            .component_parameter(kind.name(), &self.change.name);
-        let mut restored = value.clone();
-        if let Some(known) = known.filter(|known| known.creator.as_deref() != Some(user)) {
-            secrets::restore(&mut restored, known);
-        }
-        let text = "only its creator or an administrator can keep the password of a bridge";
-        (restored == *value).then_some(()).ok_or(text.to_owned())
-    }
-
     /// Fails unless the definition is valid, and its user may use its objects and dial its peers.
     fn permit(&self, value: &Value) -> Result<PlannedDefinition, ControlError> {
         let BridgeChange {
@@ -266,14 +253,22 @@ impl<'a> NamedBridge<'a> {
         let kind = kind.unwrap_or(BridgeKind::Shovel);
         let planned = planned_definition(self.scope, vhost, kind, name, value.clone());
         let mut planned = planned.map_err(ControlError::Invalid)?;
+        let kept = self.scope.component_parameter(kind.name(), name);
+        let kept = kept.filter(|known| secrets::keeps_password(value, known));
         if let Some(creator) = self.creator()? {
             (self.check_needs(&creator, &planned.needs)).map_err(ControlError::Invalid)?;
-            // A creator can read the passwords, so an administrator who keeps those of another does not become one.
-            let knows_passwords = self.check_passwords(&creator, kind, value).is_ok();
-            planned.parameter.creator = knows_passwords.then_some(creator);
+            // To keep a password is no way to learn it.
+            if kept.is_none_or(|it| secrets::for_creator(it, &creator, self.topology).is_some()) {
+                planned.parameter.creator_digest = secrets::creator_digest(&creator, self.topology);
+            }
+            planned.parameter.creator = Some(creator);
         }
         if let Some(user) = self.restricted_user() {
-            (self.check_passwords(&user, kind, value)).map_err(ControlError::Invalid)?;
+            // The password of another user's bridge is not for other queues and exchanges of its peer.
+            if kept.is_some_and(|it| it.creator.as_deref() != Some(&*user)) {
+                let text = "only its creator or an administrator can keep the password of a bridge";
+                return Err(ControlError::Invalid(text.to_owned()));
+            }
             if kind == BridgeKind::FederationUpstreamSet {
                 check_set_rights(value, &user, self.scope).map_err(ControlError::Invalid)?;
             }

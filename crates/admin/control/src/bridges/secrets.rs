@@ -1,9 +1,10 @@
 //! The passwords in the URIs of a definition. Answers have `****` in their place, and a definition that comes back in
 //! this form keeps them.
 
-use broker::topology::ComponentParameter;
+use broker::topology::{ComponentParameter, Topology};
 use gateway::bridges::{BridgeUri, PASSWORD_MASK};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 /// Each has one URI, or a list of them.
 const URI_KEYS: [&str; 3] = ["src-uri", "dest-uri", "uri"];
@@ -50,8 +51,31 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
 }
 
 /// The value with its passwords, for the user who has given them. Terraform replaces a bridge that reads back otherwise.
-pub fn for_creator(parameter: &ComponentParameter, user_id: &str) -> Option<Value> {
-    (parameter.creator.as_deref() == Some(user_id)).then(|| stored(parameter))
+pub fn for_creator(
+    parameter: &ComponentParameter,
+    user_id: &str,
+    topology: &Topology,
+) -> Option<Value> {
+    let digest = creator_digest(user_id, topology)?;
+    (parameter.creator.as_deref() == Some(user_id) && parameter.creator_digest == Some(digest))
+        .then(|| stored(parameter))
+}
+
+/// It changes with the user's password. So neither a later user of that name nor an administrator who has reset the
+/// password has it. `None` for a user without a password.
+pub(super) fn creator_digest(user_id: &str, topology: &Topology) -> Option<u64> {
+    let user = topology
+        .user(user_id)
+        .filter(|it| !it.password_hash.is_empty())?;
+    let digest = Sha256::digest(user.password_hash.as_bytes());
+    digest.first_chunk().copied().map(u64::from_be_bytes)
+}
+
+/// Whether `value` has a mask for a password of `known`.
+pub(super) fn keeps_password(value: &Value, known: &ComponentParameter) -> bool {
+    let mut restored = value.clone();
+    restore(&mut restored, known);
+    restored != *value
 }
 
 /// Only for a comparison. `None` if it has none.

@@ -53,6 +53,9 @@ pub struct ComponentParameter {
     pub value: ParameterText,
     /// The user who set the value. `None`: an operator on the machine, or the server.
     pub creator: Option<Arc<str>>,
+    /// A digest of the creator's password hash, if the creator has given all secrets of the value. It tells the creator
+    /// from a later user of that name. It is left out below machine version 7.
+    pub creator_digest: Option<u64>,
     /// The component keeps it, but does not act on it.
     pub paused: bool,
     /// The queue or partitioned address that it fills with the messages of another broker. The broker removes none of
@@ -68,6 +71,7 @@ impl ComponentParameter {
             name: name.into(),
             value: ParameterText::new(value),
             creator: None,
+            creator_digest: None,
             paused: false,
             intake: None,
         }
@@ -365,6 +369,8 @@ impl TopologyScope<'_> {
         }
         let parameter = ComponentParameter {
             intake: begun.or(earlier).cloned(),
+            creator_digest: (parameter.creator_digest)
+                .filter(|_| topology.machine_version() >= MACHINE_VERSION_SEVENTH),
             ..parameter.clone()
         };
         let owner = Arc::new(parameter.as_owner(self.namespace()));

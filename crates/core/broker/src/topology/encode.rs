@@ -165,7 +165,12 @@ impl TopologyFact {
                 namespace,
                 parameter,
             } => {
-                out.put_u8(if parameter.intake.is_some() { 44 } else { 42 });
+                out.put_u8(match (&parameter.intake, parameter.creator_digest) {
+                    (None, None) => 42,
+                    (Some(_), None) => 44,
+                    (None, Some(_)) => 200,
+                    (Some(_), Some(_)) => 201,
+                });
                 out.put_number(namespace.0);
                 out.put_str(&parameter.component);
                 out.put_str(&parameter.name);
@@ -174,6 +179,9 @@ impl TopologyFact {
                 out.put_flag(parameter.creator.is_some());
                 if let Some(creator) = &parameter.creator {
                     out.put_str(creator);
+                }
+                if let Some(digest) = parameter.creator_digest {
+                    out.put_number(digest);
                 }
                 if let Some(target) = &parameter.intake {
                     let (BindingTargetName::Queue(name) | BindingTargetName::Address(name)) =
@@ -301,7 +309,7 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
         41 => TopologyFact::ParameterRemoved {
             name: text(reader)?,
         },
-        tag @ (42 | 44) => TopologyFact::ComponentParameterSet {
+        tag @ (42 | 44 | 200 | 201) => TopologyFact::ComponentParameterSet {
             namespace: NamespaceId(reader.number()?),
             parameter: ComponentParameter {
                 component: text(reader)?,
@@ -309,8 +317,9 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
                 value: ParameterText::new(text(reader)?),
                 paused: reader.flag()?,
                 creator: reader.flag()?.then(|| text(reader)).transpose()?,
+                creator_digest: (tag >= 200).then(|| reader.number()).transpose()?,
                 intake: match tag {
-                    42 => None,
+                    42 | 200 => None,
                     _ if reader.flag()? => Some(BindingTargetName::Queue(text(reader)?)),
                     _ => Some(BindingTargetName::Address(text(reader)?)),
                 },

@@ -406,6 +406,17 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             "012a 02 0163 0170 0131 00 01 0175",
         ),
         (
+            TopologyFact::ComponentParameterSet {
+                namespace: NamespaceId(2),
+                parameter: crate::topology::ComponentParameter {
+                    creator: Some("u".into()),
+                    creator_digest: Some(5),
+                    ..crate::topology::ComponentParameter::new("c", "p", "1")
+                },
+            },
+            "01c8 02 0163 0170 0131 00 01 0175 05",
+        ),
+        (
             TopologyFact::ComponentParameterRemoved {
                 namespace: NamespaceId(2),
                 component: "c".into(),
