@@ -134,10 +134,12 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
         row.head_message_timestamp.get_or_insert(None);
     }
     // Terraform's provider would delete the queue at each run, for an argument that it has not declared. It sends
-    // Go's default agent. All other clients get what RabbitMQ 4 shows.
+    // Go's default agent over HTTP/1.1, and no query. Its `Connection: close` would not pass a proxy.
+    // All other requests get what RabbitMQ 4 shows.
     let agent = request.head.header("user-agent").unwrap_or_default();
     let declared = TableRef::parse(&queue.spec.arguments).unwrap_or_default();
-    if agent.starts_with("Go-http-client/") && declared.find(QUEUE_TYPE).is_none() {
+    let is_of_terraform = agent == "Go-http-client/1.1" && request.head.query.is_empty();
+    if is_of_terraform && declared.find(QUEUE_TYPE).is_none() {
         row.arguments.remove(QUEUE_TYPE);
     }
     let consumers = connections::consumers_of(request, queue)?;

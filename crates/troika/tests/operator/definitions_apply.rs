@@ -256,6 +256,11 @@ fn terraform_reads_the_arguments_of_a_queue_as_declared() {
             "GET /api{path} HTTP/1.0\r\nAuthorization: Basic {GUEST}\r\nUser-Agent: Go-http-client/1.1\r\n\r\n"
         );
         assert_eq!(send(api, request.as_bytes()).json()["arguments"], arguments);
+        let other = request.replace(" HTTP/1.0", "?columns=arguments HTTP/1.0");
+        assert_eq!(
+            send(api, other.as_bytes()).json()["arguments"]["x-queue-type"],
+            "classic"
+        );
         assert_eq!(
             call(api, GUEST, "GET", &path, "").json()["arguments"]["x-queue-type"],
             "classic"
