@@ -48,6 +48,7 @@ pub(crate) fn apply(
         prune: arguments.prune,
         discard_messages: arguments.discard_messages,
         partial: arguments.partial,
+        ..ApplyOptions::default()
     };
     let (document, repeated) = crate::definitions::read(&arguments.file)?;
     match repeated {
@@ -177,6 +178,7 @@ pub(crate) fn name_surplus(vhost: Option<String>, document: Value, server: &Serv
         prune: true,
         discard_messages: true,
         partial: true,
+        ..ApplyOptions::default()
     };
     let plan = ask(vhost, document, options, server).ok();
     let plan = plan.filter(|it| it.outcome == ApplyOutcome::Drift);

@@ -61,6 +61,7 @@ pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
 pub(super) fn import(request: &ApiRequest) -> ApiResult<Option<ApproximatedImport>> {
     let vhost = request.head.path("vhost").map(str::to_owned);
     let (document, repeated) = document(request)?;
+    crate::disabled::check_import(&request.node.http, &document)?;
     let question = definitions::import(vhost, document);
     let TypedAnswer {
         rows: mut notes,
@@ -122,6 +123,8 @@ fn converge(request: &ApiRequest, check: bool) -> Result<DefinitionsPlan, ApiErr
         prune: request.has_condition("prune")?,
         discard_messages: request.has_condition("discard_messages")?,
         partial: request.has_condition("partial")?,
+        protects_operator_policies: (request.node.http.disabled)
+            .contains(&config::HttpFeature::OperatorPolicyChanges),
     };
     let vhost = request.head.path("vhost").map(str::to_owned);
     let (document, repeated) = document(request)?;

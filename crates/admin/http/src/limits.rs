@@ -181,6 +181,10 @@ fn changed_bridge(request: &ApiRequest) -> Result<Option<BridgeKind>, ApiError> 
     if kind.is_none() {
         (request.user).check(Permitted::Administrator, &request.topology, None)?;
     }
+    if request.path("component") == OPERATOR_POLICY_COMPONENT {
+        let feature = config::HttpFeature::OperatorPolicyChanges;
+        crate::disabled::check(&request.node.http, feature)?;
+    }
     Ok(kind)
 }
 

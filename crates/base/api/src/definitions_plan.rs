@@ -17,6 +17,8 @@ pub struct ApplyOptions {
     pub discard_messages: bool,
     /// Accepts that a part of the definitions has no effect.
     pub partial: bool,
+    /// Refuses each change of an operator policy, for `http.disabled`.
+    pub protects_operator_policies: bool,
 }
 
 /// What differs between definitions and the server.

@@ -447,6 +447,21 @@ fn what_the_file_takes_from_the_api_is_refused() {
     assert_eq!(ask("PUT", "/operator-policies/%2F/a", policy), 405);
     assert_eq!(ask("POST", "/queues/quorum/%2F/a/replicas/add", "{}"), 405);
     assert_eq!(ask("GET", "/openapi.json", ""), 405);
+    let value = json!({"pattern": "", "definition": {"max-length": 1}});
+    let file =
+        json!({"parameters": [{"component": "operator_policy", "name": "a", "value": value}]});
+    assert_eq!(ask("POST", "/definitions/%2F", &file.to_string()), 405);
+    assert_eq!(
+        ask("POST", "/troika/definitions/%2F/apply", &file.to_string()),
+        409
+    );
+    let parameter = json!({"value": value}).to_string();
+    assert_eq!(
+        ask("PUT", "/parameters/operator_policy/%2F/a", &parameter),
+        405
+    );
+    assert_eq!(ask("GET", "/operator-policies/%2F/a", ""), 404);
+    assert_eq!(ask("POST", "/troika/definitions/%2F/apply", "{}"), 200);
     let profile = format!("url = 'http://{}'", it.ports["management"]);
     let words = "policy delete a --operator";
     assert!(

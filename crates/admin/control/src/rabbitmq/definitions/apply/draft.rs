@@ -17,6 +17,7 @@ use super::{in_place, prune};
 use crate::rabbitmq::definitions::import::{Definitions, is_bridge};
 use crate::rabbitmq::definitions::key::DefinedKey;
 use crate::rabbitmq::definitions::plan::PlanContext;
+use crate::rabbitmq::parameters::OPERATOR_POLICY_COMPONENT;
 use crate::{bridges, lists};
 
 pub(super) struct Step {
@@ -494,6 +495,20 @@ impl<'a> Draft<'a> {
         }
         if has_removed {
             self.restore_auto_deleted();
+        }
+        let protects = self.planner.options.protects_operator_policies;
+        for step in self
+            .steps
+            .iter_mut()
+            .filter(|it| protects && it.work.is_some())
+        {
+            if step.key.category == "parameters" && step.key.qualifier == OPERATOR_POLICY_COMPONENT
+            {
+                step.cancel(
+                    PlanAction::Refuse,
+                    "http.disabled has operator_policy_changes",
+                );
+            }
         }
         self.steps
     }

@@ -23,6 +23,7 @@ const PRUNE: ApplyOptions = ApplyOptions {
     prune: true,
     discard_messages: false,
     partial: false,
+    protects_operator_policies: false,
 };
 const TEAMS: [&str; 2] = ["a", "b"];
 
