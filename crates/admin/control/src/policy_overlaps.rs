@@ -82,7 +82,11 @@ pub(super) fn overlap_warnings(
 }
 
 /// Names the streams and RocketMQ topics that a policy with `message-group-by` matches in vain.
-fn ungrouped_warning(scope: TopologyScope<'_>, layer: PolicyLayer, name: &str) -> Option<String> {
+pub(crate) fn ungrouped_warning(
+    scope: TopologyScope<'_>,
+    layer: PolicyLayer,
+    name: &str,
+) -> Option<String> {
     let policy = scope.policy(layer, name)?;
     policy.spec.options.group_by.as_ref()?;
     let streams = scope.queues().map(|queue| &queue.spec);

@@ -188,6 +188,65 @@ fn a_user_applies_as_far_as_its_rights_go() {
     }
 }
 
+#[test]
+fn a_team_applies_its_whole_file_and_learns_no_secret() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    let user = |name| json!({"name": name, "password": "sesame", "tags": ["management"]});
+    let permission = |vhost, user| json!({"vhost": vhost, "user": user, "configure": ".*", "write": ".*", "read": ".*"});
+    let team = |vhost, [one, two]: [&'static str; 2]| {
+        json!({
+            "vhosts": [{"name": vhost, "limits": {"max-queues": 9}}],
+            "users": [user(one), user(two)],
+            "permissions": [permission(vhost, one), permission(vhost, two)],
+            "topics": [{"vhost": vhost, "name": "events"}],
+            "policies": [{"vhost": vhost, "name": "p", "pattern": "", "definition": {"message-group-by": "header:key"}}],
+        })
+    };
+    let warning = "no effect of message-group-by on RocketMQ topic";
+    write(dir, &team("blog", ["eve", "fay"]));
+    assert!(warnings(dir, "definitions import file.json").contains(warning));
+    let file = team("shop", ["ann", "bob"]);
+    write(dir, &file);
+    assert!(apply(dir, "", 0).contains(warning));
+
+    let ann = BASE64.encode("ann:sesame");
+    let post = |edit: &dyn Fn(&mut Value)| {
+        let mut file = file.clone();
+        edit(&mut file);
+        let path = "/troika/definitions/apply?prune=true";
+        call(api, &ann, "POST", path, &file.to_string()).json()
+    };
+    let same = post(&|_| {});
+    assert_eq!(same["outcome"], "unchanged", "{same}");
+    assert!(same.to_string().contains("not compared"), "{same}");
+    assert_eq!(
+        post(&|it| it["users"][1]["password"] = "a guess".into()),
+        same
+    );
+    assert_eq!(status(api, &BASE64.encode("bob:sesame"), "/whoami"), 200);
+    let [other, absent] = ["eve", "nobody"].map(|name| {
+        let plan = post(&|it| it["users"][1]["name"] = name.into());
+        plan.to_string().replace(name, "")
+    });
+    assert!(
+        other == absent && other.contains("refused"),
+        "{other} {absent}"
+    );
+    for plan in [
+        post(&|it| it["users"][0]["tags"] = json!(["administrator"])),
+        post(&|it| it["permissions"][1]["read"] = "".into()),
+        post(&|it| it["permissions"] = json!([permission("shop", "ann")])),
+        post(&|it| it["policies"][0]["pattern"] = "x".into()),
+    ] {
+        assert_eq!(plan["outcome"], "refused", "{plan}");
+        assert!(!plan.to_string().contains("\"old\""), "{plan}");
+    }
+    let queue = post(&|it| it["queues"] = json!([{"vhost": "shop", "name": "orders"}]));
+    assert_eq!(queue["outcome"], "applied", "{queue}");
+}
+
 /// Terraform's provider replaces a shovel or an upstream whose URI does not come back as it was sent.
 #[test]
 fn only_its_creator_reads_the_password_of_a_bridge_back() {

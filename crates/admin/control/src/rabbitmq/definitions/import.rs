@@ -6,7 +6,7 @@ use api::bridge::BridgeKind;
 use api::definitions::{APPLY_HINT, DefinitionNote, DefinitionOutcome, ImportTotals};
 use api::mqtt_definitions::{is_merged, merge_sessions};
 use api::older_rabbitmq::{self, RabbitmqVersion};
-use broker::topology::{QueueType, Topology};
+use broker::topology::{PolicyLayer, QueueType, Topology};
 use config::PasswordRule;
 use serde_json::{Map, Value, json};
 use server::mailbox::session::WORDS;
@@ -16,10 +16,12 @@ use super::ignored::{self, EarlierObjects};
 use super::kept_arguments::KeptArguments;
 use super::plan::{self, Plan, PlanContext, PlannedObject};
 use super::rocketmq::{self, RocketmqPlace};
+use crate::policy_overlaps::ungrouped_warning;
+use crate::rabbitmq::policy_keys::GROUP_BY;
 use crate::rabbitmq::users;
 
 /// Changes that are in progress at the same time.
-const CHANGES_MAX: usize = 256;
+pub(super) const CHANGES_MAX: usize = 256;
 const PARAMETERS: &str = "parameters";
 const PERMISSIONS: &str = "permissions";
 
@@ -151,20 +153,9 @@ impl<'a> Definitions<'a> {
             remarks: self.remarks.clone(),
             ..ImportReport::default()
         };
-        if let Some(reason) = ignored::of_document(self.categories) {
-            let difference = (DefinitionOutcome::Approximated, reason, false);
+        for (reason, is_noticed) in self.unused_parts() {
+            let difference = (DefinitionOutcome::Approximated, reason, is_noticed);
             report.add("definitions", &Value::Null, Some(difference));
-        }
-        for (table, loss) in rocketmq::UNUSED_TABLES {
-            let entries = self.categories.get(table).and_then(Value::as_object);
-            if entries.is_some_and(|entries| !entries.is_empty()) {
-                let difference = (
-                    DefinitionOutcome::Approximated,
-                    format!("{table}: {loss}"),
-                    true,
-                );
-                report.add("definitions", &Value::Null, Some(difference));
-            }
         }
         self.keep_rights_in_use(target)?;
         let merged = self.with_merged_sessions();
@@ -209,6 +200,28 @@ impl<'a> Definitions<'a> {
                 )?;
             }
         }
+        let policies = self.categories.get("policies").and_then(Value::as_array);
+        for policy in policies
+            .into_iter()
+            .flatten()
+            .filter(|it| !it["definition"][GROUP_BY].is_null())
+        {
+            let topology = target.take_topology()?;
+            let vhost = self.vhost.or(policy["vhost"].as_str());
+            let scope = vhost
+                .and_then(|it| topology.namespace(it))
+                .map(|it| topology.scope(it.id));
+            let name = policy["name"].as_str().unwrap_or_default();
+            if let Some(reason) =
+                scope.and_then(|it| ungrouped_warning(it, PolicyLayer::User, name))
+            {
+                report.add(
+                    "policies",
+                    policy,
+                    Some((DefinitionOutcome::Approximated, reason, false)),
+                );
+            }
+        }
         if let Some(vhost) = self.vhost {
             let named = report
                 .notes
@@ -217,6 +230,18 @@ impl<'a> Definitions<'a> {
             named.for_each(|named| vhost.clone_into(named));
         }
         Ok(report)
+    }
+
+    /// The top-level keys without effect, each with [whether it is noticed](DefinitionNote::is_noticed).
+    pub(super) fn unused_parts(&self) -> Vec<(String, bool)> {
+        let mut parts = Vec::from_iter(ignored::of_document(self.categories).map(|it| (it, false)));
+        for (table, loss) in rocketmq::UNUSED_TABLES {
+            let entries = self.categories.get(table).and_then(Value::as_object);
+            if entries.is_some_and(|entries| !entries.is_empty()) {
+                parts.push((format!("{table}: {loss}"), true));
+            }
+        }
+        parts
     }
 
     pub(super) fn context<'c>(&'c self, topology: &'c Topology) -> PlanContext<'c> {

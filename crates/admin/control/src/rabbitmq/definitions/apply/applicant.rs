@@ -69,7 +69,7 @@ impl<'h> Applicant<'h> {
         })
     }
 
-    /// Refuses an object before it is compared, because a plan would show its values.
+    /// Refuses a category that the applicant may not change. A plan must not show the values of its objects.
     pub fn check_category(&self, key: &DefinedKey) -> Result<(), String> {
         let Some((_, user)) = &self.restricted else {
             return Ok(());
@@ -106,6 +106,7 @@ impl<'h> Applicant<'h> {
         let Some((handle, user)) = &self.restricted else {
             return Ok(());
         };
+        self.check_category(key).map_err(ControlError::Forbidden)?;
         let rights = StoredRights::of_user(scope, user.clone());
         let refused = || ControlError::Forbidden(NEEDS_ADMINISTRATOR.to_owned());
         match change {
@@ -136,7 +137,8 @@ impl<'h> Applicant<'h> {
     }
 }
 
-/// The rules of the guard for a client. `None` for a change that no client makes.
+/// The rules of the guard for a client. The guard needs the event loop's topology, and a plan has a copy.
+/// `None` for a change that no client makes.
 fn check_object(
     rights: &StoredRights<'_>,
     scope: TopologyScope<'_>,

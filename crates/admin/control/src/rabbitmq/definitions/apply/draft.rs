@@ -2,7 +2,7 @@
 
 use api::definitions_plan::{ApplyOptions, FieldChange, PlanAction, PlanStep};
 use broker::id::NamespaceId;
-use broker::topology::{NamespaceAccess, Topology, TopologyChange, TopologyScope};
+use broker::topology::{NamespaceAccess, PolicyLayer, Topology, TopologyChange, TopologyScope};
 use declarations::predeclared::is_reserved_name;
 use declarations::rocketmq::acl_decision::is_administrator;
 use gateway::bridges::PASSWORD_MASK;
@@ -14,11 +14,22 @@ use super::contents::{Contents, Measure};
 use super::file::{DefinedFile, DefinedObject};
 use super::snapshot::{self, Snapshot, differences};
 use super::{in_place, prune};
+use crate::policy_overlaps::ungrouped_warning;
 use crate::rabbitmq::definitions::import::{Definitions, is_bridge};
 use crate::rabbitmq::definitions::key::DefinedKey;
 use crate::rabbitmq::definitions::plan::PlanContext;
 use crate::rabbitmq::parameters::OPERATOR_POLICY_COMPONENT;
 use crate::{bridges, lists};
+
+/// The fields of a user.
+const SECRETS: [&str; 4] = [
+    "password",
+    "password_hash",
+    "hashing_algorithm",
+    "secret_key",
+];
+const NOT_COMPARED: &str =
+    "its secrets were not compared, and stay as they are: that needs the right to change it";
 
 pub(super) struct Step {
     pub key: DefinedKey,
@@ -205,7 +216,52 @@ impl<'a> Draft<'a> {
         self.removals.iter().any(prune::removes_route)
     }
 
+    /// Only an administrator may learn whether a guess at a secret is right.
+    fn omit_secrets(&mut self) {
+        let users = self
+            .file
+            .objects
+            .values_mut()
+            .filter(|it| it.key.category == "users");
+        for DefinedObject { key, value, .. } in users {
+            let Some(fields) = value.as_object_mut() else {
+                continue;
+            };
+            let count = fields.len();
+            fields.retain(|name, _| !SECRETS.contains(&&**name));
+            if fields.len() < count {
+                self.steps
+                    .push(Step::new(PlanAction::Keep, key.clone(), NOT_COMPARED));
+            }
+        }
+    }
+
+    /// Whether an applicant who may not change an object may learn that it is as defined. Of the users, those are the
+    /// ones that belong to the file's virtual hosts.
+    fn is_comparable(&self, key: &DefinedKey) -> bool {
+        let has_permission = |vhost: &str| {
+            (self.known).contains_key(&DefinedKey::named("permissions", Some(vhost), &key.name))
+        };
+        match &*key.category {
+            "policies" | "parameters" => true,
+            "permissions" | "topic_permissions" => key.vhost.as_deref().is_some_and(has_permission),
+            "users" => {
+                self.file.pruned.iter().any(|it| has_permission(it))
+                    && self
+                        .before
+                        .user(&key.name)
+                        .is_some_and(|it| it.needs_permissions)
+                    && self.other_vhost_of(&key.name).is_none()
+            }
+            _ => false,
+        }
+    }
+
     fn define_all(&mut self) {
+        let planner = self.planner;
+        if planner.applicant.is_restricted() {
+            self.omit_secrets();
+        }
         let mut objects = Vec::from_iter(self.file.objects.values().map(|it| self.completed(it)));
         // A new limit may dead-letter messages at once, and a bridge would declare a missing queue.
         objects.sort_by_key(|DefinedObject { key, rank, value }| {
@@ -219,16 +275,24 @@ impl<'a> Draft<'a> {
         });
         let mut tried = Vec::new();
         for object in objects {
-            match self.define(&object) {
+            let closed = planner.applicant.check_category(&object.key).err();
+            let defined = match &closed {
+                None => self.define(&object),
+                Some(reason) if self.is_comparable(&object.key) => {
+                    self.define(&object).map_err(|_| reason.clone())
+                }
+                Some(reason) => Err(reason.clone()),
+            };
+            match defined {
                 Ok(None) => {}
-                Ok(Some(plan)) => tried.push((object, plan)),
+                Ok(Some(plan)) => tried.push((object, plan, closed)),
                 Err(reason) => self
                     .steps
                     .push(Step::new(PlanAction::Refuse, object.key, reason)),
             }
         }
         let defined = snapshot::take(&self.defined, &self.file);
-        for (object, plan) in tried {
+        for (object, plan, closed) in tried {
             if !plan.ignored.is_empty() {
                 self.steps.push(Step::new(
                     PlanAction::Ignore,
@@ -236,11 +300,23 @@ impl<'a> Draft<'a> {
                     plan.ignored.join("; "),
                 ));
             }
+            let key = object.key.clone();
             let Some(mut step) = self.step_for(object, &defined) else {
+                let is_forbidden_bridge = plan.forbidden.is_some() && key.category == "parameters";
+                if is_forbidden_bridge && self.secret(self.before, &key).is_some() {
+                    self.steps
+                        .push(Step::new(PlanAction::Keep, key, NOT_COMPARED));
+                }
                 continue;
             };
-            if let Some(reason) = plan.forbidden.or_else(|| self.objection(&step)) {
+            if let Some(reason) = closed {
+                step = Step::new(PlanAction::Refuse, key, reason);
+            } else if let Some(reason) = plan.forbidden.or_else(|| self.objection(&step)) {
                 step.cancel(PlanAction::Refuse, reason);
+            } else if key.category == "policies" {
+                let warning = scope_of(&self.defined, &key)
+                    .and_then(|it| ungrouped_warning(it, PolicyLayer::User, &key.name));
+                step.shown.reason = warning.unwrap_or_default();
             }
             self.steps.push(step);
         }
@@ -282,7 +358,6 @@ impl<'a> Draft<'a> {
     /// `None` if there is nothing to try.
     fn define(&mut self, object: &DefinedObject) -> Result<Option<ObjectPlan>, String> {
         let (key, value) = (&object.key, &object.value);
-        self.planner.applicant.check_category(key)?;
         let known = self.known.get(key);
         let is_reserved = |field: &str| {
             value[field]
@@ -300,6 +375,19 @@ impl<'a> Draft<'a> {
         };
         if is_left_out || known == Some(value) {
             return Ok(None);
+        }
+        // No export has such a queue, so the comparison would find nothing to do.
+        let queue = match &*key.category {
+            "queues" => value["name"].as_str(),
+            "bindings" if value["destination_type"] == "queue" => value["destination"].as_str(),
+            _ => None,
+        };
+        let queue = queue.and_then(|name| scope_of(self.before, key)?.queue(name));
+        if let Some(queue) = queue.filter(|it| it.spec.owner.is_some()) {
+            return Err(format!(
+                "queue \"{}\" is exclusive to a connection",
+                queue.spec.name
+            ));
         }
         let mut plan = self.planner.change(&self.defined, object)?;
         // A client may have bound it with numbers of another width.

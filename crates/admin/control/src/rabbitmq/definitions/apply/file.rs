@@ -8,11 +8,10 @@ use serde_json::{Map, Value, json};
 
 use super::draft::Step;
 use super::snapshot::key_of;
-use crate::rabbitmq::definitions::ignored;
 use crate::rabbitmq::definitions::import::Definitions;
 use crate::rabbitmq::definitions::key::{DefinedKey, is_of_the_cluster};
 use crate::rabbitmq::definitions::plan::{CATEGORIES, DefinedCategory, read};
-use crate::rabbitmq::definitions::rocketmq::{UNUSED_TABLES, of_table};
+use crate::rabbitmq::definitions::rocketmq::of_table;
 use crate::rabbitmq::parameters::LIMITS_COMPONENT;
 
 /// Without a virtual host, these are in that of `listeners.remoting_vhost`, as in an import.
@@ -68,7 +67,10 @@ impl DefinedFile {
             has_access: document.contains_key("users") || document.contains_key("permissions"),
             ..DefinedFile::default()
         };
-        file.note_unused(document);
+        for (reason, _) in definitions.unused_parts() {
+            let key = DefinedKey::named("definitions", None, "");
+            file.faults.push(Step::new(PlanAction::Ignore, key, reason));
+        }
         // The export of one virtual host describes it at the top.
         let described =
             ["limits", "metadata"].map(|it| Some((it.to_owned(), document.get(it)?.clone())));
@@ -98,21 +100,6 @@ impl DefinedFile {
         }
         file.vhosts.extend(file.pruned.clone());
         file
-    }
-
-    fn note_unused(&mut self, document: &Map<String, Value>) {
-        let has_entries = |table: &str| {
-            document
-                .get(table)
-                .and_then(Value::as_object)
-                .is_some_and(|it| !it.is_empty())
-        };
-        let tables = UNUSED_TABLES.iter().filter(|(table, _)| has_entries(table));
-        let tables = tables.map(|(table, loss)| format!("{table}: {loss}"));
-        for reason in ignored::of_document(document).into_iter().chain(tables) {
-            let key = DefinedKey::named("definitions", None, "");
-            self.faults.push(Step::new(PlanAction::Ignore, key, reason));
-        }
     }
 
     /// Gives an object its virtual host. One outside the `listed` ones may be another team's.

@@ -41,11 +41,8 @@ use self::applicant::Applicant;
 use self::contents::Contents;
 use self::draft::{Draft, Planner, Step, StepWork};
 use self::file::DefinedFile;
-use super::import::Definitions;
+use super::import::{CHANGES_MAX, Definitions};
 use crate::error::ControlError;
-
-/// Changes that are in progress at the same time.
-const CHANGES_MAX: usize = 256;
 
 pub(crate) fn run(
     handle: &ControlHandle,

@@ -110,7 +110,9 @@ pub(super) fn removals(draft: &Draft<'_>) -> Vec<Step> {
             }
         }
     }
-    if draft.file.has_access && !draft.planner.applicant.is_restricted() {
+    if draft.file.has_access && draft.planner.applicant.is_restricted() {
+        surplus.refuse_grants();
+    } else if draft.file.has_access {
         surplus.add_users();
     }
     let delays = |key: &DefinedKey| {
@@ -322,6 +324,23 @@ impl Surplus<'_> {
                 scope.namespace(),
                 change,
             );
+        }
+    }
+
+    /// A team must not believe that a user has lost its rights by leaving the file. The refusal names no user.
+    fn refuse_grants(&mut self) {
+        let (topology, file) = (self.draft.before, &self.draft.file);
+        for namespace in file.pruned.iter().filter_map(|it| topology.namespace(it)) {
+            let scope = topology.scope(namespace.id);
+            let users = scope
+                .admitted_users()
+                .filter(|it| !is_administrator(it) && it.origin != UserOrigin::Configuration);
+            let mut grants = users.flat_map(|user| grants_of(scope, user));
+            if grants.any(|(key, ..)| self.is_lacking(&key)) {
+                let reason = "it has a permission that the file lacks, and only an administrator may remove that";
+                let key = DefinedKey::named("vhosts", None, &namespace.spec.name);
+                self.steps.push(Step::new(PlanAction::Refuse, key, reason));
+            }
         }
     }
 

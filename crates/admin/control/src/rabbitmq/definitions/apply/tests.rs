@@ -397,6 +397,30 @@ fn a_fault_anywhere_refuses_the_whole_file() {
 }
 
 #[test]
+fn an_exclusive_queue_is_not_the_one_of_a_file() {
+    let mut topology = started();
+    let namespace = topology.namespace("/").unwrap().id;
+    let exclusive = QueueSpec {
+        owner: Some(SessionId(1)),
+        ..QueueSpec::new("q", Durability::Volatile)
+    };
+    try_change(
+        &mut topology,
+        namespace,
+        &TopologyChange::DeclareQueue(exclusive),
+    )
+    .unwrap();
+    for file in [
+        json!({"queues": [{"vhost": "/", "name": "q", "durable": false}]}),
+        json!({"bindings": [{"vhost": "/", "source": "amq.topic", "destination": "q", "destination_type": "queue"}]}),
+    ] {
+        let (outcome, steps) = apply(&mut topology, &file, ApplyOptions::default(), &[]);
+        assert_eq!(outcome, ApplyOutcome::Refused);
+        assert!(steps[0].reason.contains("exclusive"), "{steps:#?}");
+    }
+}
+
+#[test]
 fn a_held_queue_keeps_the_way_of_its_dead_letters() {
     let mut topology = started();
     let file = json!({
