@@ -515,38 +515,60 @@ fn the_age_is_that_of_the_oldest_waiting_message() {
 fn retries_are_no_final_dead_letters() {
     let dir = tempfile::tempdir().unwrap();
     let (_server, api, metrics) = start(dir.path());
-    declare(api, "work", dead_letters_to("retry", None));
-    declare(api, "retry", dead_letters_to("work", Some(1)));
-    declare(api, "failing", dead_letters_to("dead", None));
-    declare(api, "expiring", dead_letters_to("dead", Some(1)));
-    declare(api, "dead", json!({"x-message-ttl": 3_600_000}));
-    let reject = r#"{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}"#;
-    send_to(api, "expiring", json!({}));
-    for queue in ["work", "failing"] {
+    let hour = Some(3_600_000);
+    // Each queue has its target, its TTL, and the final dead letters that it will count.
+    let queues = [
+        ("work", "wait", None, 0.0),
+        ("wait", "work", Some(1), 0.0),
+        ("failing", "dead", None, 1.0),
+        ("expiring", "dead", Some(1), 1.0),
+        ("unattended", "failing", Some(1), 1.0),
+        ("jobs.Retry", "failing", Some(1), 0.0),
+        ("polled-delay", "failing", None, 1.0),
+        ("idle", "parked", Some(1), 1.0),
+        ("parked", "idle", hour, 0.0),
+        ("tasks", "backoff", None, 1.0),
+        ("backoff", "tasks", None, 0.0),
+    ];
+    declare(api, "dead", json!({"x-message-ttl": hour}));
+    for (queue, target, ttl_ms, _) in queues {
+        declare(api, queue, dead_letters_to(target, ttl_ms));
+    }
+    let take = |queue: &str, mode: &str| {
         send_to(api, queue, json!({}));
-        assert_eq!(
-            call(
-                api,
-                GUEST,
-                "POST",
-                &format!("/queues/%2F/{queue}/get"),
-                reject
-            )
-            .status,
-            200
+        let body = json!({"count": 1, "ackmode": mode, "encoding": "auto"}).to_string();
+        let reply = call(
+            api,
+            GUEST,
+            "POST",
+            &format!("/queues/%2F/{queue}/get"),
+            &body,
         );
+        assert_eq!(reply.status, 200);
+    };
+    take("polled-delay", "ack_requeue_false");
+    for queue in [
+        "expiring",
+        "unattended",
+        "jobs.Retry",
+        "polled-delay",
+        "idle",
+        "backoff",
+    ] {
+        send_to(api, queue, json!({"expiration": "1"}));
+    }
+    for queue in ["work", "failing", "tasks"] {
+        take(queue, "reject_requeue_false");
     }
     until("all are dead-lettered", || {
-        Samples::get(metrics, "/metrics").series["troika_queue_messages_dead_lettered_total"] == 4.0
+        Samples::get(metrics, "/metrics").series["troika_queue_messages_dead_lettered_total"]
+            == 10.0
     });
     let series = Samples::get(metrics, "/metrics/per-object").series;
-    let count = |queue| {
-        series[&format!(r#"troika_queue_dead_letters_final_total{{vhost="/",queue="{queue}"}}"#)]
-    };
-    assert_eq!(
-        ["work", "retry", "failing", "expiring"].map(count),
-        [0.0, 0.0, 1.0, 1.0]
-    );
+    for (queue, .., count) in queues {
+        let name = format!(r#"troika_queue_dead_letters_final_total{{vhost="/",queue="{queue}"}}"#);
+        assert_eq!(series[&name], count, "{queue}");
+    }
 }
 
 #[test]

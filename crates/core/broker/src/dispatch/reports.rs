@@ -75,13 +75,14 @@ impl Dispatch {
         })
     }
 
-    /// Whether the queue has a consumer, or has delivered to one in this lead. Single gets do not count, because
-    /// operators look into queues with them.
+    /// Whether the queue has a consumer, or has delivered to one in this lead. A single get counts unless it returns
+    /// its message, as when an operator looks into a queue.
     pub fn is_consumed(&self, queue: QueueId) -> bool {
         self.queues.get(&queue).is_some_and(|state| {
-            let methods = &state.counters.methods;
+            let counters = &state.counters;
             state.consumers.receivers() > 0
-                || state.counters.deliveries.delivered > methods.fetched + methods.fetched_settled
+                || counters.deliveries.delivered > counters.methods.fetched
+                || counters.deliveries.acknowledged + counters.rejected > 0
         })
     }
 
