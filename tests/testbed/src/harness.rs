@@ -451,6 +451,11 @@ impl GatewayHarness {
         self.run();
     }
 
+    /// Lets this lead act as that of a cluster with older members.
+    pub fn set_machine_version(&mut self, version: u32) {
+        self.event_loop.engine.node.set_machine_version(version);
+    }
+
     /// Lets the front end of a protocol work in this namespace.
     pub fn place(&mut self, protocol: Protocol, name: &str) {
         let namespace = self.event_loop.engine.topology().namespace(name);

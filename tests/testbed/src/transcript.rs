@@ -229,6 +229,8 @@ impl Conversation {
                 }
             }
             "team" => world.add_team(words.word(), &words.rest()),
+            "no-home" => world.change(TopologyChange::SetUser(UserSpec::created(words.word()))),
+            "machine-version" => world.set_machine_version(words.number()),
             "policy" => world.change(policy_change(words)),
             "permission" => {
                 world.change(TopologyChange::SetUser(UserSpec::created(USER)));

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use broker::command_batch::{BranchCommand, BranchDecider, BranchPreparation};
 use broker::event::BranchReport;
 use broker::id::{NamespaceId, Position, QueueId, Token};
+use broker::node::MACHINE_VERSION_SEVENTH;
 use broker::refusal::Refusal;
 use broker::shard_state::TransactionDecision;
 use declarations::activemq::branch::{parts, stored_name};
@@ -78,6 +79,8 @@ enum XaRequest {
         unknown: Result<(), OpenwireError>,
         /// An active branch with the same Xid, which ends with the prepared one.
         repeated: Option<(TransactionId, Arc<str>)>,
+        /// See [`earlier_name`]. It is tried if the branch is unknown.
+        earlier: Option<Arc<str>>,
     },
     Recover(BaseCommand),
     Outcome(XaPart),
@@ -114,6 +117,11 @@ fn is_shown_later(send: &PreparedMessage, scope: &OpenwireScope<'_, '_>) -> bool
 /// What the stored names of this connection's branches say.
 fn stored_namespace(scope: &OpenwireScope<'_, '_>) -> Option<NamespaceId> {
     (!scope.vhost.is_default).then_some(scope.client.namespace)
+}
+
+/// The stored name of a branch that was prepared before its virtual host became the default.
+fn earlier_name(name: &Arc<str>, scope: &OpenwireScope<'_, '_>) -> Option<Arc<str>> {
+    (scope.vhost.is_default).then(|| stored_name(Arc::clone(name), Some(scope.client.namespace)))
 }
 
 fn rolled_back(id: &TransactionId) -> OpenwireError {
@@ -201,7 +209,9 @@ impl OpenwireTransactions {
                     decision: TransactionDecision::Commit,
                     unknown: Err(unknown),
                     repeated,
+                    earlier: earlier_name(&name, scope).filter(|_| !is_active),
                 };
+                let name = stored_name(name, stored_namespace(scope));
                 self.decide(name, TransactionDecision::Commit, request, scope)?;
             }
             TransactionStep::Rollback | TransactionStep::Forget => {
@@ -216,7 +226,9 @@ impl OpenwireTransactions {
                     decision: TransactionDecision::Abort,
                     unknown: is_known.then_some(()).ok_or_else(|| not_started(id)),
                     repeated: None,
+                    earlier: earlier_name(&name, scope).filter(|_| !is_active),
                 };
+                let name = stored_name(name, stored_namespace(scope));
                 self.decide(name, TransactionDecision::Abort, request, scope)?;
             }
             TransactionStep::Recover => self.recover_branches(base, scope)?,
@@ -247,7 +259,7 @@ impl OpenwireTransactions {
     ) -> Result<(), OpenwireError> {
         let decide = BranchCommand::Decide {
             token: self.xa.next_token(),
-            name: stored_name(name, stored_namespace(scope)),
+            name,
             by: BranchDecider::Owner(scope.client.user()),
             decision,
         };
@@ -276,8 +288,19 @@ impl OpenwireTransactions {
     ) {
         let own = self.get(id).ok();
         let last_send = own.map_or(0, OpenwireTransaction::last_sequence);
+        // An older leader could not read the name, and so no client could decide the branch.
+        let readable = stored_namespace(scope).map_or(Ok(()), |_| {
+            let feature = "an XA branch outside the default virtual host";
+            (scope.cx.topology).require_version(MACHINE_VERSION_SEVENTH, feature)
+        });
         let (work, unknown) = match self.end_branch(id, &name, scope) {
-            Some(ended) if !ended.is_rollback_only && !ended.is_empty() => (Some(ended), None),
+            Some(ended) if !ended.is_rollback_only && !ended.is_empty() => match readable {
+                Ok(()) => (Some(ended), None),
+                Err(refusal) => {
+                    ended.roll_back(scope.cx);
+                    return scope.fail(base, &refused(&refusal));
+                }
+            },
             ended => (None, Some(vote_without_work(ended, id, scope.cx))),
         };
         let info = scope.client.info();
@@ -479,6 +502,25 @@ impl OpenwireTransactions {
             },
             XaRequest::Decide {
                 base,
+                decision,
+                unknown,
+                repeated,
+                earlier: Some(name),
+            } if result == Err(Refusal::NoTransaction) => {
+                let earlier = None;
+                let again = XaRequest::Decide {
+                    base,
+                    decision,
+                    unknown,
+                    repeated,
+                    earlier,
+                };
+                if let Err(failure) = self.decide(name, decision, again, scope) {
+                    scope.fail(base, &failure);
+                }
+            }
+            XaRequest::Decide {
+                base,
                 unknown,
                 repeated,
                 ..
@@ -523,9 +565,9 @@ impl OpenwireTransactions {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
         let (_, number) = OpenwireToken::of(token);
-        let own = branches
-            .iter()
-            .filter(|it| parts(&it.name).1 == stored_namespace(scope));
+        let own = branches.iter().filter(|it| {
+            (parts(&it.name).1).map_or(scope.vhost.is_default, |id| id == scope.client.namespace)
+        });
         let branches = &Vec::from_iter(own.cloned())[..];
         let (rights, cx) = (scope.client.rights(), &*scope.cx);
         if rights.must_wait(cx, |_| {
