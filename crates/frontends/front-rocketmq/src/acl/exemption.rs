@@ -3,16 +3,18 @@
 //! Invariants:
 //! - Users count for all protocols. So a request that manages them is exempt only on this machine, and only by the
 //!   global white list.
-//! - A request that names a user with a home is never exempt: it would work in the wrong virtual host, or as an
-//!   administrator.
+//! - A request that names a user with a place of its own is never exempt: it would work in the wrong virtual host, or
+//!   as an administrator.
 //! - The switches and their lists are those of the broker. They spare no client of a proxy its signature.
 //! - No white list spares a client the credentials that its proxy demands.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use broker::id::NamespaceId;
 use broker::topology::Topology;
 use declarations::rocketmq::acl_account::{WHITE_LIST, white_list};
+use gateway::access::User;
 use remoting::CommandRef;
 use settings::RocketmqConfig;
 use settings::rocketmq::WhiteAddress;
@@ -66,6 +68,8 @@ pub struct Requester<'a> {
     pub address: IpAddr,
     pub route: ClientRoute,
     pub access_key: Option<&'a str>,
+    /// The virtual host of the listener.
+    pub usual: NamespaceId,
 }
 
 /// The exemptions of one connection. It remembers whether the global white list has its address.
@@ -96,7 +100,7 @@ impl Exemptions {
         } else {
             by_switches(command.code, requester.route, settings)
         };
-        if check == RequestCheck::Full || has_home(requester, topology) {
+        if check == RequestCheck::Full || has_own_place(requester, topology) {
             return RequestCheck::Full;
         }
         if !command.request_code().is_some_and(is_access_control) {
@@ -140,11 +144,15 @@ impl Exemptions {
     }
 }
 
-/// Whether the request names a user with a home.
+/// Whether the request names a user who has a home, or whose only permission leads away from the listener's virtual host.
 #[inline]
-pub fn has_home(requester: Requester<'_>, topology: &Topology) -> bool {
+pub fn has_own_place(requester: Requester<'_>, topology: &Topology) -> bool {
     let user = requester.access_key.and_then(|name| topology.user(name));
-    user.is_some_and(|user| user.home.is_some())
+    user.is_some_and(|user| {
+        let usual = topology.namespace_name(requester.usual);
+        user.home.is_some()
+            || User::with_id(Arc::clone(&user.name)).choose_vhost(topology, usual) != usual
+    })
 }
 
 /// Only an account with a white address costs an allocation.

@@ -153,7 +153,12 @@ impl<'c> RocketmqScope<'_, 'c> {
         let was_known = self.caller.identity.is_authenticated();
         self.caller
             .identity
-            .authenticate(command, &self.shared.settings.rocketmq, self.cx)
+            .authenticate(
+                command,
+                &self.shared.settings.rocketmq,
+                self.shared.vhosts.usual,
+                self.cx,
+            )
             .map_err(|denied| {
                 if std::mem::take(&mut self.caller.identity.has_met_limit) {
                     let remark = "too many users have signed requests on this connection";

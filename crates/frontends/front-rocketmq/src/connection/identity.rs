@@ -11,7 +11,7 @@ use remoting::{CommandRef, RequestCode};
 use settings::RocketmqConfig;
 
 use super::proxied::ProxiedLogin;
-use crate::acl::exemption::{ClientRoute, Exemptions, RequestCheck, Requester, has_home};
+use crate::acl::exemption::{ClientRoute, Exemptions, RequestCheck, Requester, has_own_place};
 use crate::settings::RocketmqSettings;
 
 /// Users that may sign requests on one connection.
@@ -227,6 +227,7 @@ impl ClientIdentity {
         &mut self,
         command: &CommandRef<'_>,
         settings: &RocketmqConfig,
+        usual: NamespaceId,
         cx: &Context<'_>,
     ) -> Result<(), Denied> {
         let (access_key, access) = (command.access_key(), cx.access);
@@ -236,6 +237,7 @@ impl ClientIdentity {
             address: proxied.map_or(address, |login| login.white_address),
             route: self.route,
             access_key: access_key.as_deref(),
+            usual,
         };
         let check = self
             .exemptions
@@ -261,7 +263,7 @@ impl ClientIdentity {
                 // A trusted network admits wrong keys, but a team's client would then work in another virtual host.
                 let user = self.signers.get(usize::from(signer) - 1);
                 if user.is_some_and(|it| it.kind == UserKind::Anonymous)
-                    && has_home(requester, cx.topology)
+                    && has_own_place(requester, cx.topology)
                 {
                     return Err(Denied::default());
                 }
