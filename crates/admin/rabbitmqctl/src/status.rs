@@ -15,7 +15,7 @@ use super::failure::CtlError;
 use super::features::{CtlFeatureFlag, feature_flags};
 use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::members;
-use super::output::{Answer, Format};
+use super::output::{Answer, Format, warn};
 use super::runtime::unit;
 
 const UNDER_MAINTENANCE: &str = "marked for maintenance";
@@ -128,6 +128,9 @@ fn section(title: &str, lines: Vec<String>) -> String {
 
 pub(super) fn status(call: &Call) -> Result<Answer, CtlError> {
     let status = call.status()?;
+    if status.lacks_totals {
+        warn("the totals are unknown, because no leader has answered");
+    }
     let object = CtlStatus {
         pid: status.process,
         uptime: status.seconds,

@@ -539,6 +539,9 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
         expect(browse(api, "GET /api/troika/cluster", &[]), 503)?;
         let alone = members.member(own)?;
         alone.api("GET /nodes", "", 503)?;
+        let status = crate::control::troika(&alone.dir, "rabbitmqctl status");
+        let warning = String::from_utf8_lossy(&status.stderr).into_owned();
+        require!(warning.contains("the totals are unknown"), warning);
         for check in [
             "check_virtual_hosts",
             "check_for_quorum_queues_without_an_elected_leader .",
