@@ -11,6 +11,7 @@ use broker::topology::{
     AppliedPolicies, PolicyLayer, PolicyOptions, PolicySpec, QueueSpec, QueueType, TopologyChange,
     TopologyScope,
 };
+use declarations::rocketmq::definition::is_exported_topic;
 use server::setup::stored_policy::StoredPolicy;
 
 /// Further overlaps are only counted. Each warning becomes a header of an HTTP reply.
@@ -92,7 +93,7 @@ pub(crate) fn ungrouped_warning(
     let streams = scope.queues().map(|queue| &queue.spec);
     let streams = streams.filter(|spec| spec.queue_type == QueueType::Stream);
     let topics = scope.addresses().map(|address| &address.spec);
-    let topics = topics.filter(|spec| spec.partitions.is_some());
+    let topics = topics.filter(|spec| spec.partitions.is_some() && is_exported_topic(spec));
     let streams = streams.map(|spec| ("stream", &spec.name));
     let all = streams.chain(topics.map(|spec| ("RocketMQ topic", &spec.name)));
     let mut matched = all.filter(|(_, name)| scope.policy_matches(policy, name));

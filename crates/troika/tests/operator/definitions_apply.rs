@@ -201,12 +201,12 @@ fn a_team_applies_its_whole_file_and_learns_no_secret() {
             "users": [user(one), user(two)],
             "permissions": [permission(vhost, one), permission(vhost, two)],
             "topics": [{"vhost": vhost, "name": "events"}],
-            "policies": [{"vhost": vhost, "name": "p", "pattern": "", "definition": {"message-group-by": "header:key"}}],
+            "policies": [{"vhost": vhost, "name": "p", "pattern": "^events", "definition": {"message-group-by": "header:key"}}],
         })
     };
     let warning = "no effect of message-group-by on RocketMQ topic";
     write(dir, &team("blog", ["eve", "fay"]));
-    assert!(warnings(dir, "definitions import file.json").contains(warning));
+    assert!(fails(dir, "definitions import file.json", 1).contains(warning));
     let file = team("shop", ["ann", "bob"]);
     write(dir, &file);
     assert!(apply(dir, "", 0).contains(warning));

@@ -212,6 +212,16 @@ impl<'a> Definitions<'a> {
                 .and_then(|it| topology.namespace(it))
                 .map(|it| topology.scope(it.id));
             let name = policy["name"].as_str().unwrap_or_default();
+            // A note fails the command, so a policy that also serves a queue gets none.
+            let scope = scope.filter(|scope| {
+                let mut queues = scope
+                    .queues()
+                    .filter(|it| it.spec.queue_type != QueueType::Stream);
+                let stored = scope.policy(PolicyLayer::User, name);
+                stored.is_some_and(|stored| {
+                    !queues.any(|it| scope.policy_matches(stored, &it.spec.name))
+                })
+            });
             if let Some(reason) =
                 scope.and_then(|it| ungrouped_warning(it, PolicyLayer::User, name))
             {
