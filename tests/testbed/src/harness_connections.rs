@@ -58,6 +58,8 @@ pub struct HarnessConnection {
     pub has_input: bool,
     /// The front end has paused reading: input stays at the peer.
     pub read_paused: bool,
+    /// The peer is gone.
+    pub is_reset: bool,
     pub at_peer: Vec<u8>,
     /// The peer does not read: output stays unsent.
     pub is_stuck: bool,
@@ -312,6 +314,10 @@ impl Dials for HarnessConnections {
 }
 
 impl ConnectionBuffers for HarnessConnections {
+    fn is_reset(&self, session: SessionId) -> bool {
+        self.get(session).is_some_and(|it| it.is_reset)
+    }
+
     fn is_read_paused(&self, session: SessionId) -> bool {
         self.get(session).is_some_and(|it| it.read_paused)
     }

@@ -67,6 +67,24 @@ impl GatewayHarness {
         event_loop.take_released();
     }
 
+    /// The peer ends its socket after `ms`, in a turn that also runs the timers. As the server does, this reads the end
+    /// as soon as it may, which closes the connection.
+    pub fn end_socket(&mut self, session: SessionId, ms: u64, is_reset: bool) {
+        self.event_loop.now = self.event_loop.now.plus(ms);
+        let connection = self.event_loop.connections.of(session).expect("connected");
+        connection.is_reset = is_reset;
+        for _ in 0..TURNS_MAX {
+            let Ok(()) = self.event_loop.begin_turn(|_| self.alarms);
+            let may_read = is_reset || !self.is_read_paused(session);
+            if may_read && self.event_loop.read_bytes_max(session).is_some() {
+                return self.disconnect(session);
+            }
+            self.run();
+            self.event_loop.now = self.event_loop.now.plus(ms);
+        }
+        panic!("the socket is never read");
+    }
+
     /// Makes all log entries durable.
     pub fn sync(&mut self) {
         let engine = &mut self.event_loop.engine;

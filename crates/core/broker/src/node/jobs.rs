@@ -120,6 +120,12 @@ impl Node {
             // Postponed jobs would take the places of the due messages of other namespaces.
             return self.arm(record, schedule, (now, now.plus(FULL_RETRY_MS)), records);
         }
+        if schedule.continues() && self.visible.has_publish_rates() {
+            let job = (record, schedule.sender.map(|it| it.name));
+            if let Err(due) = self.timer_progress.job_rates.pay(job, &self.visible, now) {
+                return self.arm(record, schedule, (now, due), records);
+            }
+        }
         let next = Schedule {
             fired: schedule.fired + 1,
             ..schedule

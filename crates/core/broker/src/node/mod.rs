@@ -63,6 +63,7 @@ mod holding;
 mod incoming_keys;
 mod intake;
 mod job_index;
+mod job_rates;
 mod job_shares;
 mod jobs;
 mod lead;

@@ -60,6 +60,7 @@ pub(super) struct TimerProgress {
     /// Due jobs for which [`Node::must_postpone`] holds.
     postponed: BTreeMap<DueMessage, TimerPosition>,
     pub paused: PausedJobs,
+    pub job_rates: super::job_rates::JobRates,
     /// Whether room was short and a guard was set at the last step. A change ends the postponement.
     conditions: (bool, bool),
     /// Cancelled messages whose `Fired` fact is not applied yet.

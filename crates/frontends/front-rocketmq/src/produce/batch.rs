@@ -302,7 +302,7 @@ impl RocketmqProducer {
             storing::encode(scope.caller, &draft, added.as_slice(), scope.cx.now, native)?;
             let token = batch.token.map(|it| token_map::with_part(it, batch.part));
             self.store(&draft.store_target(DeliveryTime::Now), token, native, scope);
-            (scope.cx).count_publish(scope.caller.session, 1, native.len());
+            scope.count_publish(native.len());
             batch.part += 1;
             batch.at += ITEM_HEADER_BYTES + item.body.len() + item.properties.len();
             bytes += native.len();

@@ -58,7 +58,7 @@ impl RocketmqProducer {
         let counted = PartitionId::new(half_topic, scope.caller.broker_group, 0);
         traffic.put(counted, native, 1, false, scope.cx.now, user);
         self.counters.publish(native.len());
-        (scope.cx).count_publish(scope.caller.session, 1, native.len());
+        scope.count_publish(native.len());
     }
 
     /// Counts messages that are stored, of which the producer is informed.

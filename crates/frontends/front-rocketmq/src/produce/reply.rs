@@ -111,7 +111,7 @@ impl RocketmqProducer {
         }
         let properties = header.properties.as_deref().unwrap_or_default();
         let bytes = properties.len() + request.command.body.len();
-        scope.cx.count_publish(responder.session, 1, bytes);
+        scope.count_publish(bytes);
         check_size(request.command.body, properties, &scope.shared.settings)?;
         let producer = RemotingProperties::new(properties).get(name::REPLY_TO_CLIENT);
         let producer = producer.ok_or_else(|| {

@@ -83,8 +83,7 @@ impl RocketmqProducer {
         if scope.caller.identity.is_grpc {
             header.queue_id = grpc::choose_queue(request, &header.topic, scope)?;
         }
-        let is_retry = header.topic.starts_with(topic::RETRY_PREFIX);
-        let refused = if is_retry {
+        let refused = if header.topic.starts_with(topic::RETRY_PREFIX) {
             margin_error(scope)
         } else {
             blocked_error(scope)
@@ -108,7 +107,7 @@ impl RocketmqProducer {
             self.hold_sends([send].into(), scope);
             return Ok(());
         }
-        if (is_batch || !is_retry) && self.slowed.delay(request, scope)? {
+        if self.slowed.delay(request, scope)? {
             return Ok(());
         }
         if is_batch {
@@ -212,11 +211,7 @@ impl RocketmqProducer {
                 Some(scope.shared.pending.add(draft.responder, continuation)?)
             };
             self.store(&draft.store_target(due), token, &native, scope);
-            if scope.cx.topology.has_publish_rates()
-                && !draft.topic.starts_with(topic::RETRY_PREFIX)
-            {
-                (scope.cx).count_publish(scope.caller.session, 1, native.len());
-            }
+            scope.count_publish(native.len());
             Ok(())
         });
         scope.shared.buffers.record = native;

@@ -45,6 +45,24 @@ fn refusal() -> RocketmqError {
     RocketmqError::new(ResponseCode::SystemBusy, remark)
 }
 
+impl RocketmqScope<'_, '_> {
+    /// A connection can have several users, so this depends on the request.
+    #[inline]
+    fn has_publish_rate(&self) -> bool {
+        self.cx.topology.has_publish_rates() && {
+            let user = self.caller.identity.user().map(User::id);
+            self.cx.has_publish_rate(self.cx.names.namespace(), user)
+        }
+    }
+
+    #[inline]
+    pub fn count_publish(&self, bytes: usize) {
+        if self.has_publish_rate() {
+            self.cx.count_publish(self.caller.session, 1, bytes);
+        }
+    }
+}
+
 impl SlowedSends {
     #[inline]
     pub fn is_empty(&self) -> bool {
@@ -80,10 +98,16 @@ impl SlowedSends {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<bool, RocketmqError> {
+        let is_limited = scope.has_publish_rate();
         let (responder, cx) = (request.responder, &mut *scope.cx);
         let (session, namespace) = (responder.session, cx.names.namespace());
         let user = scope.caller.identity.user();
         let id = user.map(User::id);
+        // The sends of one user keep their order when its limit ends.
+        let is_own = |it: &SlowedSend| it.user.as_ref() == id;
+        if !is_limited && !self.sends.back().is_some_and(is_own) {
+            return Ok(false);
+        }
         if self.is_resuming || self.is_empty() && cx.may_publish_as(session, namespace, id) {
             return Ok(false);
         }

@@ -180,8 +180,19 @@ impl RateLines {
         }
     }
 
+    /// Whether a session waits for a turn that will come. At a rate of 0, none does.
     pub fn has(&self, session: SessionId) -> bool {
-        self.places.contains_key(&session)
+        let line = self
+            .places
+            .get(&session)
+            .and_then(|it| self.lines.get(&it.0));
+        line.is_some_and(|it| it.due.is_some())
+    }
+
+    /// Whether all excess of this namespace and user is paid at that time.
+    pub fn are_ready(&self, namespace: NamespaceId, user: Option<&Arc<str>>, at: Millis) -> bool {
+        let lines = Party::all(namespace, user).filter_map(|party| self.lines.get(&party));
+        lines.flat_map(Line::ready_at).all(|ready| ready <= at)
     }
 
     pub fn waiting(&self) -> impl Iterator<Item = &RateRequest> {

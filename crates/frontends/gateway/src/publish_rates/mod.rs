@@ -21,12 +21,12 @@
 //! # Caveats
 //!
 //! The last input of a connection cannot wait if its socket is reset, or if its client logs in again. It then passes as
-//! an excess. A new lead begins with full buckets.
+//! an excess, unless an earlier excess is still unpaid. A worker judges that by its own sessions alone. A new lead begins with full buckets.
 
 mod lines;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{Millis, NamespaceId, SessionId};
@@ -40,6 +40,8 @@ use lines::{Party, RateLines};
 const GRANT_MS_MAX: u64 = 1_000;
 /// A session asks for what it would use in this time, and for at most twice its last use.
 const AHEAD_MS: u64 = 200;
+/// With a longer debt, the last input of a connection is dropped. So resets cannot multiply a rate.
+const DEBT_MS_MAX: u64 = 1_000;
 /// A worker repeats its open requests at this interval, because a new lead does not know them.
 const REPEAT_MS: u64 = 500;
 
@@ -89,8 +91,9 @@ pub struct PublishRates {
     allowances: IdMap<SessionId, Allowance>,
     /// The open request of each session that waits.
     waiting: BTreeMap<SessionId, RateRequest>,
-    /// The sessions whose input would be dropped if it waited.
-    exempt: BTreeSet<SessionId>,
+    /// The sessions whose input would be dropped if it waited, and whether it passes. That is decided at its first
+    /// message without an allowance.
+    exempt: BTreeMap<SessionId, Option<bool>>,
     keeper: BucketKeeper,
 }
 
@@ -100,6 +103,8 @@ enum BucketKeeper {
     Core {
         unsent: Vec<RateRequest>,
         repeat_at: Option<Millis>,
+        /// Only what the sessions of this worker have used beyond their grants.
+        excess: RateLines,
     },
 }
 
@@ -171,7 +176,14 @@ impl BucketKeeper {
     ) -> Option<RateGrant> {
         match self {
             BucketKeeper::Own(lines) => lines.enter(request, topology, now),
-            BucketKeeper::Core { unsent, repeat_at } => {
+            BucketKeeper::Core {
+                unsent,
+                repeat_at,
+                excess,
+            } => {
+                if request.wanted == 0 {
+                    excess.enter(request.clone(), topology, now);
+                }
                 repeat_at.get_or_insert(now.plus(REPEAT_MS));
                 match unsent.last_mut() {
                     // The excess of a burst is one request.
@@ -198,6 +210,7 @@ impl PublishRates {
             keeper: BucketKeeper::Core {
                 unsent: Vec::new(),
                 repeat_at: None,
+                excess: RateLines::default(),
             },
             ..PublishRates::default()
         }
@@ -207,7 +220,9 @@ impl PublishRates {
     pub fn deadline(&self, topology: &Topology) -> Option<Millis> {
         match &self.keeper {
             BucketKeeper::Own(lines) => lines.deadline(topology),
-            BucketKeeper::Core { unsent, repeat_at } if unsent.is_empty() => *repeat_at,
+            BucketKeeper::Core {
+                unsent, repeat_at, ..
+            } if unsent.is_empty() => *repeat_at,
             BucketKeeper::Core { .. } => Some(Millis(0)),
         }
     }
@@ -216,7 +231,9 @@ impl PublishRates {
     pub fn next_grant(&mut self, topology: &Topology, now: Millis) -> Option<RateGrant> {
         match &mut self.keeper {
             BucketKeeper::Own(lines) => lines.next_grant(topology, now),
-            BucketKeeper::Core { unsent, repeat_at } => {
+            BucketKeeper::Core {
+                unsent, repeat_at, ..
+            } => {
                 repeat_at.take_if(|at| *at <= now)?;
                 unsent.extend(self.waiting.values().cloned());
                 *repeat_at = (!self.waiting.is_empty()).then_some(now.plus(REPEAT_MS));
@@ -266,7 +283,7 @@ impl PublishRates {
     }
 
     /// Whether a limit has applied to the last message of a session of this event loop.
-    pub fn is_limited(&self, session: SessionId) -> bool {
+    fn is_limited(&self, session: SessionId) -> bool {
         self.allowances
             .get(&session)
             .is_some_and(|it| it.is_limited)
@@ -274,7 +291,11 @@ impl PublishRates {
 
     /// The session waits no more. Returns whether it may have input that has waited.
     pub fn exempt(&mut self, session: SessionId) -> bool {
-        self.exempt.insert(session) && (self.leave_line(session) || self.is_limited(session))
+        if self.exempt.contains_key(&session) {
+            return false;
+        }
+        self.exempt.insert(session, None);
+        self.leave_line(session) || self.is_limited(session)
     }
 
     /// The session has ended, or has moved to a worker.
@@ -315,9 +336,17 @@ impl PublishRates {
         let Some(allowance) = self.allowance(session, cx) else {
             return u64::MAX;
         };
-        match (allowance.messages_left(cx.now), allowance.is_stopped) {
-            (0, false) if self.exempt.contains(&session) => u64::MAX,
-            (left, _) => left,
+        let (left, is_stopped) = (allowance.messages_left(cx.now), allowance.is_stopped);
+        let exempt = self.exempt.get_mut(&session);
+        let Some(passes) = exempt.filter(|_| left == 0 && !is_stopped) else {
+            return left;
+        };
+        let (BucketKeeper::Own(lines) | BucketKeeper::Core { excess: lines, .. }) = &self.keeper;
+        let (own, at) = (&self.allowances[&session], cx.now.plus(DEBT_MS_MAX));
+        if *passes.get_or_insert_with(|| lines.are_ready(own.namespace, own.user.as_ref(), at)) {
+            u64::MAX
+        } else {
+            0
         }
     }
 
@@ -398,6 +427,13 @@ impl Context<'_> {
             let amount = PublishAmount { messages, bytes };
             self.rates.borrow_mut().count(session, amount, self);
         }
+    }
+
+    /// Whether this namespace or this user has a limit.
+    #[inline]
+    pub fn has_publish_rate(&self, namespace: NamespaceId, user: Option<&Arc<str>>) -> bool {
+        self.topology.has_publish_rates()
+            && Party::all(namespace, user).any(|party| party.rate(self.topology).is_limited())
     }
 
     /// Like [`Context::may_publish`], for a session that has no user, or several. Its next messages count for these.

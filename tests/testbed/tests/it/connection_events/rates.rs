@@ -181,3 +181,50 @@ fn a_connection_for_each_message_gains_nothing_and_wastes_nothing() {
     let elapsed_ms = world.now().since(start);
     assert!((1_850..=1_950).contains(&elapsed_ms), "{elapsed_ms}");
 }
+
+/// Returns how many of 30 messages are published. The socket ends in the turn of a grant.
+fn publish_and_leave(world: &mut GatewayHarness, ms: u64, is_reset: bool) -> u64 {
+    let before = world.counters(Protocol::Amqp).published;
+    let client = log_in(world, AMQP, SUBJECT, "/");
+    world.send(client.id(), &amqp_publish().repeat(30));
+    world.end_socket(client.id(), ms, is_reset);
+    world.counters(Protocol::Amqp).published - before
+}
+
+#[test]
+fn the_last_messages_are_stored_but_resets_do_not_multiply_the_rate() {
+    let mut world = Scene::new(AMQP).world;
+    limit_user(&mut world, messages(10));
+    assert_eq!(publish_and_leave(&mut world, 100, false), 30);
+    assert_eq!(publish_and_leave(&mut world, 100, true), 30);
+    assert_eq!(publish_and_leave(&mut world, 100, true), 0);
+    world.advance_time(3_000);
+    assert_eq!(publish_and_leave(&mut world, 100, true), 30);
+}
+
+#[test]
+fn a_stopped_rocketmq_user_cannot_send_to_a_retry_topic() {
+    let mut scene = Scene::new((Protocol::Rocketmq, StompDialect::Activemq));
+    limit_user(&mut scene.world, messages(0));
+    let topic = format!("%RETRY%{SUBJECT}");
+    scene.subject.begin_produce(&mut scene.world, &topic, "x");
+    scene.world.advance_time(1_000);
+    assert!(scene.seen().contains("flow control"));
+}
+
+#[test]
+fn a_repeating_job_keeps_to_the_rate() {
+    let Scene {
+        mut world, subject, ..
+    } = Scene::new((Protocol::Stomp, StompDialect::Activemq));
+    limit_vhost(&mut world, messages(10));
+    let job =
+        "SEND\ndestination:/queue/j\nAMQ_SCHEDULED_PERIOD:1\nAMQ_SCHEDULED_REPEAT:1000\n\nx\0";
+    world.send(subject.id(), job.as_bytes());
+    world.advance_time(10_000);
+    let ready = world.queue_status("j").unwrap().ready;
+    assert!((95..=105).contains(&ready), "{ready}");
+    limit_vhost(&mut world, messages(0));
+    world.advance_time(10_000);
+    assert!(world.queue_status("j").unwrap().ready <= ready + 1);
+}

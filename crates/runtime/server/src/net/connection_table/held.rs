@@ -3,7 +3,8 @@
 //! Such a connection is *abandoned*. It counts for no limit of its user, virtual host or listener any more. Its unread
 //! messages are still stored if the block ends within [`ABANDONED_MAX`]. After that, or when a new client needs its
 //! place, it is closed. None of these messages was confirmed. One that only waits for its
-//! [rate](gateway::publish_rates) has no time limit.
+//! [rate](gateway::publish_rates) is *draining* instead: it has no time limit, and still counts for its user and
+//! virtual host.
 //!
 //! The end of a stream can be stuck behind bytes that do not fit the socket. So a held socket gets TCP's keepalive,
 //! which finds a peer that has given up.
@@ -30,6 +31,7 @@ pub(super) struct HeldConnections {
     held: BTreeMap<SessionId, HeldState>,
     /// They stay so when they are read again, until their end.
     uncounted: BTreeSet<SessionId>,
+    draining: BTreeSet<SessionId>,
     /// Where a sweep goes on.
     next: Option<SessionId>,
     /// `None`: at once.
@@ -60,9 +62,14 @@ impl HeldConnections {
         self.uncounted.contains(&session)
     }
 
+    pub fn is_draining(&self, session: SessionId) -> bool {
+        self.draining.contains(&session)
+    }
+
     /// The connection leaves the table. Returns whether it was still counted.
     pub fn forget(&mut self, session: SessionId) -> bool {
         self.end(session);
+        self.draining.remove(&session);
         !self.uncounted.remove(&session)
     }
 }
@@ -99,10 +106,8 @@ impl ConnectionTable {
         let mut ended = Vec::new();
         for (session, state) in step {
             let is_upload = uploads.binary_search(&session).is_ok();
-            match self.next_held_state(session, state, is_upload, now) {
-                Some(HeldState::Abandoned { since })
-                    if now >= since + ABANDONED_MAX && !is_slowed(session) =>
-                {
+            match self.next_held_state(session, state, is_upload, is_slowed(session), now) {
+                Some(HeldState::Abandoned { since }) if now >= since + ABANDONED_MAX => {
                     self.set_end_reason(session, END_REASON);
                     self.close(session, CloseMode::Now);
                     self.held.end(session);
@@ -121,6 +126,7 @@ impl ConnectionTable {
         session: SessionId,
         state: HeldState,
         is_upload: bool,
+        is_slowed: bool,
         now: Instant,
     ) -> Option<HeldState> {
         let connection = self.of(session)?;
@@ -133,6 +139,11 @@ impl ConnectionTable {
             return None;
         }
         Some(match state {
+            _ if is_slowed && connection.peer_closed => {
+                connection.listener_place = None;
+                self.held.draining.insert(session);
+                HeldState::New
+            }
             HeldState::Abandoned { .. } => state,
             HeldState::New | HeldState::Seen | HeldState::Probed if connection.peer_closed => {
                 connection.listener_place = None;
@@ -151,10 +162,11 @@ impl ConnectionTable {
         })
     }
 
-    /// An abandoned connection, which must be removed to make room for a new client.
+    /// An abandoned connection, or else a draining one, which must be removed to make room for a new client.
     pub fn take_abandoned(&mut self) -> Option<(ConnectionSlot, SessionId)> {
         let mut uncounted = self.held.uncounted.iter().copied();
-        let session = uncounted.find(|it| self.held.held.contains_key(it))?;
+        let session = uncounted.find(|it| self.held.held.contains_key(it));
+        let session = session.or(self.held.draining.last().copied())?;
         self.set_end_reason(session, END_REASON);
         Some((self.find(session)?, session))
     }
@@ -227,6 +239,15 @@ mod tests {
             drop(client);
             // Without a thread, the reactor notes this.
             table.at(slot).unwrap().peer_closed = !has_thread;
+            while !table.held.is_draining(session) {
+                assert!(now.elapsed() < Duration::from_secs(120));
+                table.take_reports();
+                assert_eq!(table.sweep_held(now, uploads.clone(), |_| true), []);
+                std::thread::yield_now();
+            }
+            let later = now + 2 * ABANDONED_MAX;
+            assert_eq!(table.sweep_held(later, uploads.clone(), |_| true), []);
+            assert_eq!(table.connection_counts(namespace, &user), [1, 1]);
             while table.connection_counts(namespace, &user) != [0, 0] {
                 assert!(now.elapsed() < Duration::from_secs(120));
                 table.take_reports();
@@ -235,8 +256,6 @@ mod tests {
             }
             assert_eq!(table.take_abandoned(), Some((slot, session)));
             assert_eq!(sweep(&mut table, now + ABANDONED_MAX / 2), []);
-            let slowed = table.sweep_held(now + ABANDONED_MAX, uploads.clone(), |_| true);
-            assert_eq!(slowed, []);
             assert_eq!(sweep(&mut table, now + ABANDONED_MAX), [session]);
             assert_eq!(table.take_closing(), [session]);
             assert!(table.of_users.enter(&user, 1) && table.remove(slot).is_some());

@@ -81,7 +81,7 @@ impl<O: TableOwner> EarlierConnections for OwnedConnections<'_, O> {
     fn state(&mut self, session: SessionId) -> EarlierState {
         let event_loop = self.0.event_loop();
         let is_abandoned = event_loop.connections.held.is_abandoned(session);
-        let is_slowed = is_abandoned && event_loop.rates.borrow().is_limited(session);
+        let is_slowed = event_loop.connections.held.is_draining(session);
         if is_slowed {
             event_loop.free_last_input(session);
         }
