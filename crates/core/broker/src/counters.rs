@@ -380,14 +380,14 @@ impl DeliveryMethods {
     pub fn consume(&mut self, mode: AckMode) {
         match mode {
             AckMode::Auto | AckMode::OnSend => self.settled += 1,
-            AckMode::Manual | AckMode::Browse | AckMode::Inspect => {}
+            AckMode::Manual | AckMode::Batched | AckMode::Browse | AckMode::Inspect => {}
         }
     }
 
     /// Counts a delivery on request.
     pub fn fetch(&mut self, mode: AckMode) {
         match mode {
-            AckMode::Manual => self.fetched += 1,
+            AckMode::Manual | AckMode::Batched => self.fetched += 1,
             AckMode::Auto | AckMode::OnSend => self.fetched_settled += 1,
             AckMode::Browse | AckMode::Inspect => {}
         }

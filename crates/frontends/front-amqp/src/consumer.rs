@@ -59,7 +59,7 @@ impl AmqpConsumer {
             AckMode::Auto | AckMode::OnSend | AckMode::Browse | AckMode::Inspect => {
                 AmqpAckMode::Automatic
             }
-            AckMode::Manual => AmqpAckMode::Manual {
+            AckMode::Manual | AckMode::Batched => AmqpAckMode::Manual {
                 prefetch,
                 unsettled: 0,
                 settled_since_grant: 0,

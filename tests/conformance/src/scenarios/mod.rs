@@ -551,6 +551,7 @@ fn by_subject() -> Vec<Case> {
     cross_protocol::counters(&mut cases);
     cases.push(plain(ProgramLanguage::Python, "timelines"));
     for (class, jars) in [
+        ("openwire.OrderByKey", "openwire-5.18"),
         ("openwire.PausedQueue", "openwire-5.18"),
         ("rocketmq.PausedGroup", "rocketmq-5.3"),
     ] {

@@ -51,6 +51,8 @@ pub enum StreamStart {
 pub enum AckMode {
     /// The client settles it.
     Manual,
+    /// Like `Manual`, but the client may wait for further deliveries before it settles one.
+    Batched,
     /// The broker settles it on delivery.
     Auto,
     /// For a client that acknowledges nothing: the front end accepts it when it sends it. Until then, it can return to
@@ -68,7 +70,7 @@ impl AckMode {
     pub fn browses(self) -> bool {
         match self {
             AckMode::Browse | AckMode::Inspect => true,
-            AckMode::Manual | AckMode::Auto | AckMode::OnSend => false,
+            AckMode::Manual | AckMode::Batched | AckMode::Auto | AckMode::OnSend => false,
         }
     }
 }

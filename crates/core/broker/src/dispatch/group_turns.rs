@@ -62,6 +62,18 @@ fn all_of(key: MessageGroupKey) -> RangeInclusive<GroupPosition> {
     (key, Position(0))..=(key, Position(u64::MAX))
 }
 
+/// A consumer that settles in batches would wait for ever for the next message. It is assigned the group instead.
+fn holds_turn(out: OutstandingState) -> bool {
+    !matches!(
+        out,
+        OutstandingState::Settling
+            | OutstandingState::Leased {
+                is_batched: true,
+                ..
+            }
+    )
+}
+
 impl GroupTurns {
     pub fn of(known: &QueueState) -> Option<Box<GroupTurns>> {
         Some(Box::new(GroupTurns {
@@ -208,7 +220,7 @@ impl QueueDispatch {
             turns.take(self, known, position);
             self.group_turns = Some(turns);
         }
-        if out == OutstandingState::Settling {
+        if !holds_turn(out) {
             self.end_turn(position, false);
         }
     }
@@ -238,7 +250,7 @@ impl QueueDispatch {
         });
         let is_over = |position: &mut Position| {
             let state = outstanding.get(&*position);
-            state.is_none_or(|it| *it == OutstandingState::Settling || it.is_undelivered())
+            state.is_none_or(|it| !holds_turn(*it) || it.is_undelivered())
         };
         while unread.pop_if(is_over).is_some() {}
         if unread.is_empty() {

@@ -7,8 +7,8 @@
 //! message is being returned to the queue, no other message of its group is delivered, to preserve
 //! the order.
 //!
-//! A group that a policy forms is assigned only to a consumer that does not acknowledge. Its messages wait in
-//! [`group_turns`](super::group_turns).
+//! A group that a policy forms is assigned only to a consumer that acknowledges in batches, or not at all. Its messages
+//! wait in [`group_turns`](super::group_turns).
 //!
 //! Caveats: the assignments are not stored, so a group may get another consumer after a restart. The envelope has
 //! only a hash of the group's name, so two groups with the same hash share a consumer.

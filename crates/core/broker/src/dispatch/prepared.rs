@@ -125,6 +125,7 @@ impl Dispatch {
                 let leased = OutstandingState::Leased {
                     session,
                     redelivered: true,
+                    is_batched: false,
                     lease: 0,
                     generation: state.leases.begin(now),
                 };

@@ -117,6 +117,8 @@ pub(super) enum OutstandingState {
     Leased {
         session: SessionId,
         redelivered: bool,
+        /// Its consumer has [`AckMode::Batched`].
+        is_batched: bool,
         /// Distinguishes deliveries with a deadline.
         lease: u32,
         generation: LeaseGeneration,

@@ -31,6 +31,7 @@ impl Dispatch {
                 let leased = OutstandingState::Leased {
                     session,
                     redelivered: true,
+                    is_batched: false,
                     lease,
                     generation: state.leases.begin(now),
                 };

@@ -276,10 +276,10 @@ impl DeliveryStep<'_> {
             ack_timeout_ms,
             can_own_groups,
         } = to;
-        let is_acknowledged = mode == AckMode::Manual;
+        let (is_acknowledged, is_batched) = (mode == AckMode::Manual, mode == AckMode::Batched);
         let mode = match mode {
             AckMode::Auto if session.worker().is_some() => AckMode::Manual,
-            AckMode::OnSend => AckMode::Manual,
+            AckMode::Batched | AckMode::OnSend => AckMode::Manual,
             mode => mode,
         };
         self.count_bytes(self.delivery_bytes_min.max(bytes));
@@ -291,6 +291,9 @@ impl DeliveryStep<'_> {
             if can_own_groups && !is_acknowledged {
                 let groups = queue.message_groups.get_or_insert_default();
                 groups.assign(consumer, group);
+                if is_batched {
+                    groups.leased(position, group);
+                }
             }
         } else if let Some(group) = group {
             let groups = queue.message_groups.get_or_insert_default();
@@ -310,7 +313,7 @@ impl DeliveryStep<'_> {
         }
         match mode {
             AckMode::Browse | AckMode::Inspect => {}
-            AckMode::Manual | AckMode::OnSend => {
+            AckMode::Manual | AckMode::Batched | AckMode::OnSend => {
                 let delivery = (position, session, consumer);
                 let lease = ack_timeout_ms.map_or(0, |timeout_ms| {
                     let deadlines = queue.ack_deadlines.get_or_insert_default();
@@ -319,6 +322,7 @@ impl DeliveryStep<'_> {
                 let leased = OutstandingState::Leased {
                     session,
                     redelivered,
+                    is_batched,
                     lease,
                     generation: queue.leases.begin(self.now),
                 };

@@ -130,7 +130,7 @@ pub fn check_consumer(queue: &str, mode: AckMode, prefetch: u16) -> Result<(), A
         return Err(AmqpError::precondition(text));
     }
     match mode {
-        AckMode::Manual => Ok(()),
+        AckMode::Manual | AckMode::Batched => Ok(()),
         AckMode::Auto | AckMode::OnSend | AckMode::Browse | AckMode::Inspect => {
             Err(AmqpError::not_implemented(format!(
                 "automatic acknowledgement not supported by stream {thing}"

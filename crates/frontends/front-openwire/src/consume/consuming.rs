@@ -65,10 +65,14 @@ impl OpenwireConsumers {
         }
         let stomp = scope.wire.stomp.as_ref();
         let is_automatic = stomp.is_some_and(|it| it.is_automatic(consumer.id.value));
+        // DUPS_OK_ACKNOWLEDGE batches only in topics, and the client does not announce it.
+        let may_batch = consumer.info.optimized_acknowledge
+            || stomp.is_none() && matches!(source, AttachmentSource::Topic { .. });
         let part = QueueAttachment::new(attached, queue, source, mode, claim);
         let options = ConsumerOptions {
             ack_mode: match mode {
                 AckMode::Manual if is_automatic => AckMode::OnSend,
+                AckMode::Manual if may_batch => AckMode::Batched,
                 mode => mode,
             },
             exclusivity,

@@ -4,6 +4,9 @@
 //! 1. No message is delivered while another one of its key is held.
 //! 2. No message is delivered before an earlier one of its key and priority is settled.
 //! 3. No consumer with credit is idle while a key is free and has a message.
+//!
+//! In every fifth seed, half of the consumers settle in batches. Such a consumer may hold several messages of a key, and
+//! must not wait for the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -74,9 +77,9 @@ fn set_credit(world: &mut TestNode, number: u64, credit: u32) {
     world.commands.push(SessionId(number), command);
 }
 
-fn attach(world: &mut TestNode, queue: QueueId, number: u64, credit: u32) {
+fn attach(world: &mut TestNode, queue: QueueId, number: u64, credit: u32, mode: AckMode) {
     let (session, consumer) = (SessionId(number), ConsumerId(number));
-    world.attach(session, consumer, queue, AckMode::Manual);
+    world.attach(session, consumer, queue, mode);
     set_credit(world, number, credit);
 }
 
@@ -118,6 +121,18 @@ impl KeyModel {
         self.next
     }
 
+    fn has_batches(&self) -> bool {
+        self.seed.is_multiple_of(5)
+    }
+
+    fn mode(&self, consumer: ConsumerId) -> AckMode {
+        if self.has_batches() && consumer.0.is_multiple_of(2) {
+            AckMode::Batched
+        } else {
+            AckMode::Manual
+        }
+    }
+
     fn key(&self, message: &KeyedMessage) -> Option<u64> {
         Some(message.keys?[self.header?])
     }
@@ -129,7 +144,8 @@ impl KeyModel {
             (0..15, _) => self.publish(),
             (15..22, _) => {
                 let (number, credit) = (self.number(), self.rng.below(4) as u32);
-                attach(&mut self.world, self.queue, number, credit);
+                let mode = self.mode(ConsumerId(number));
+                attach(&mut self.world, self.queue, number, credit, mode);
                 self.credits.insert(number, credit);
             }
             (22..40, Some(number)) => {
@@ -154,7 +170,8 @@ impl KeyModel {
                     ack_timeout_ms: None,
                 })
             }
-            (50..53, _) => {
+            // The messages that a batch has under the earlier policy hold no key.
+            (50..53, _) if !self.has_batches() => {
                 self.header = Some(self.rng.below(3) as usize).filter(|it| *it < HEADERS.len());
                 set_policy(&mut self.world, self.header.map(|it| HEADERS[it]));
             }
@@ -230,6 +247,12 @@ impl KeyModel {
             let key = self.key(message);
             let same = self.messages.iter();
             for (at, other) in same.filter(|(_, it)| key.is_some() && self.key(it) == key) {
+                let holder = other.held.as_ref().map(|it| it.consumer);
+                if holder == Some(delivery.consumer)
+                    && self.mode(delivery.consumer) == AckMode::Batched
+                {
+                    continue;
+                }
                 assert!(
                     other.held.is_none(),
                     "seed {seed}: {at} holds the key of {number}"
@@ -245,12 +268,22 @@ impl KeyModel {
     }
 
     fn check_progress(&mut self) {
+        if self.has_batches() {
+            // Only its consumer can take the messages of an assigned key.
+            for (number, credit) in &mut self.credits {
+                *credit = u32::MAX;
+                set_credit(&mut self.world, *number, *credit);
+            }
+            self.check_deliveries();
+        }
         self.world.tick(DELAY_MS);
         self.check_deliveries();
         if self.credits.values().all(|credit| *credit == 0) {
             return;
         }
-        let held = self.messages.values().filter(|it| it.held.is_some());
+        let is_awaited = |it: &Delivery| self.mode(it.consumer) == AckMode::Manual;
+        let messages = self.messages.values();
+        let held = messages.filter(|it| it.held.as_ref().is_some_and(is_awaited));
         let held: BTreeSet<_> = held.filter_map(|it| self.key(it)).collect();
         for (number, message) in &self.messages {
             let waits = self.key(message).is_some_and(|key| held.contains(&key));
@@ -286,8 +319,8 @@ fn a_hot_key_stops_no_other_and_each_key_is_read_once() {
             world.run();
         }
     }
-    attach(&mut world, queue, 2, u32::MAX);
-    attach(&mut world, queue, 3, u32::MAX);
+    attach(&mut world, queue, 2, u32::MAX, AckMode::Manual);
+    attach(&mut world, queue, 3, u32::MAX, AckMode::Manual);
     let mut held = deliveries(&mut world);
     assert_eq!(held.len(), 1 + MESSAGES / 100);
     for number in 1..1000 {
