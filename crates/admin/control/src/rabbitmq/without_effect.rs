@@ -13,6 +13,7 @@ use super::policy_keys::ONE_COPY_PER_NODE;
 /// More names of an object are not compared with the known ones.
 const COMPARED_MAX: usize = 32;
 const GROUP_SIZE: &str = "x-quorum-initial-group-size";
+const ONLY_IN_POLICIES: [&str; 2] = ["max-delivery-rate", "message-group-by"];
 const MATCH: &str = "x-match";
 const TAGS: [&str; 5] = [
     "administrator",
@@ -25,14 +26,17 @@ const TAGS: [&str; 5] = [
 pub fn of_queue(arguments: &Map<String, Value>) -> Vec<String> {
     let names = || arguments.keys().map(String::as_str);
     let is_mirroring = |name: &&str| name.starts_with("x-ha-");
+    let is_policy_key = |name: &&str| ONLY_IN_POLICIES.contains(&name.trim_start_matches("x-"));
     let known = Vec::from_iter(queue_argument_names());
     let mut warnings = misspelt(
         "argument",
-        names().filter(|name| !is_mirroring(name)),
+        names().filter(|name| !is_mirroring(name) && !is_policy_key(name)),
         &known,
     );
     let mirroring = names().filter(is_mirroring).take(COMPARED_MAX);
     warnings.extend(mirroring.map(|name| warning("argument", name, ONE_COPY_PER_NODE)));
+    let policy_keys = names().filter(is_policy_key).take(COMPARED_MAX);
+    warnings.extend(policy_keys.map(|name| warning("argument", name, "only a policy can set it")));
     let copies = arguments.get(GROUP_SIZE).and_then(Value::as_u64);
     if copies.is_some_and(|copies| copies > 1) {
         warnings.push(warning("argument", GROUP_SIZE, ONE_COPY_PER_NODE));

@@ -463,16 +463,15 @@ impl<'a> Draft<'a> {
             return bridges::is_part_of_migration(bridge)
                 .then(|| "it belongs to a migration".to_owned());
         }
-        let old = self
-            .before
-            .user(&key.name)
-            .filter(|_| key.category == "users")?;
-        if is_administrator(old)
-            && !self
-                .defined
-                .user(&key.name)
-                .is_some_and(|it| is_administrator(it))
+        let new = self.defined.user(&key.name);
+        let new = new.filter(|_| key.category == "users")?;
+        if let Some(home) = &new.home
+            && self.defined.namespace(home).is_none()
         {
+            return Some(format!("its home, virtual host \"{home}\", does not exist"));
+        }
+        let old = self.before.user(&key.name)?;
+        if is_administrator(old) && !is_administrator(new) {
             if self.planner.applicant.id.as_ref() == Some(&old.name) {
                 return Some("the administrator who applies a file must stay one".to_owned());
             }

@@ -494,16 +494,26 @@ pub(super) fn hold(removals: &mut [Step], topology: &Topology, contents: &Conten
         }
     }
     needed.follow_routes();
+    let is_needed_group = |key: &DefinedKey| {
+        let named = |category, name: &str| DefinedKey::named(category, key.vhost.as_deref(), name);
+        let retries = named("topics", &retry_topic(&key.name));
+        let group = contents.removed.get(&named("groups", &key.name));
+        group.is_some_and(|messages| *messages > 0 || needed.keys.contains(&retries))
+    };
     for step in removals.iter_mut().filter(|it| it.work.is_some()) {
         let key = &step.key;
-        let retries = DefinedKey::named("topics", key.vhost.as_deref(), &retry_topic(&key.name));
         let reason = match contents.removed.get(key) {
             Some(messages @ 1..) if key.category == "groups" => {
                 format!("it has not consumed all messages: {messages}")
             }
             Some(messages @ 1..) => format!("it has messages: {messages}"),
+            _ if matches!(&*key.category, "consume_modes" | "forbidden_topics")
+                && is_needed_group(key) =>
+            {
+                "its group is held".to_owned()
+            }
             _ if needed.keys.contains(key)
-                || (key.category == "groups" && needed.keys.contains(&retries)) =>
+                || (key.category == "groups" && is_needed_group(key)) =>
             {
                 "delayed messages, or those of a held queue, may need it".to_owned()
             }

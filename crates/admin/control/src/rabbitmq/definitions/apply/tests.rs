@@ -369,6 +369,16 @@ fn a_fault_anywhere_refuses_the_whole_file() {
         ),
         ("queus", json!([]), "unknown key"),
         (
+            "queues",
+            json!([{"vhost": "a", "name": "new", "arguments": {"x-max-delivery-rate": 2}}]),
+            "only a policy",
+        ),
+        (
+            "users",
+            json!([{"name": "new", "home": "absent"}]),
+            "does not exist",
+        ),
+        (
             "exchanges",
             json!([{"vhost": "a", "name": "x", "type": "fanout"}]),
             "type from",
@@ -445,6 +455,24 @@ fn a_held_queue_keeps_the_way_of_its_dead_letters() {
         "hold policies p",
     ];
     assert_eq!(titles(&steps), expected);
+}
+
+#[test]
+fn a_held_group_keeps_its_consume_mode() {
+    let mut topology = started();
+    let topics = json!([{"vhost": "/", "name": "t"}]);
+    let file = json!({
+        "topics": topics,
+        "groups": [{"vhost": "/", "name": "g"}],
+        "consume_modes": [{"vhost": "/", "group": "g", "topic": "t", "pop_shares": 2}],
+    });
+    apply(&mut topology, &file, ApplyOptions::default(), &[]);
+    let file = json!({"vhosts": [{"name": "/"}], "topics": topics});
+    let (_, steps) = apply(&mut topology, &file, PRUNE, &["g"]);
+    assert_eq!(
+        titles(&steps),
+        ["hold consume_modes g (t)", "hold groups g"]
+    );
 }
 
 #[test]
