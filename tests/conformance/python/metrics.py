@@ -14,7 +14,12 @@ from timeouts import ANSWER_S
 
 DEPLOY = Path(__file__).parents[3] / "deploy"
 # Panels that show only what happens seldom.
-MAY_BE_EMPTY = {"Queues that wait for a consumer", "Consumer groups behind", "RocketMQ topics", "Oldest messages of groups"}
+MAY_BE_EMPTY = {
+    "Queues that wait for a consumer",
+    "Consumer groups behind",
+    "RocketMQ topics",
+    "Oldest messages of groups",
+}
 
 
 def free_port():

@@ -108,7 +108,8 @@ fn author(change: &AuditRow) -> String {
     }
 }
 
-/// The virtual host unless it is the default one, what was set, how many messages were affected, and why the change was refused.
+/// The virtual host unless it is the default one, what was set, how many messages were affected, and why the change was
+/// refused.
 fn details(change: &AuditRow) -> String {
     let refused = change.refused.as_deref();
     let vhost = change.vhost.as_deref().filter(|it| *it != DEFAULT_VHOST);

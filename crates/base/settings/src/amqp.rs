@@ -29,7 +29,8 @@ section! {
         anonymous_login_user: String = "guest".into();
         /// Such a client gets in only while this is the password of that user.
         anonymous_login_password: Option<StorePassword>, unset("no password is checked");
-        /// A user's AMQP 1.0 connection that names no virtual host enters this one, which must exist, unless the user has a home.
+        /// A user's AMQP 1.0 connection that names no virtual host enters this one, which must exist, unless the user
+        /// has a home.
         default_vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// The key `access.activemq_anonymous` also admits AMQP 1.0 clients.
         activemq_anonymous: bool = true;

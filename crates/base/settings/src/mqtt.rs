@@ -9,7 +9,8 @@ section! {
     pub struct MqttConfig {
         /// Topics are routing keys of this exchange, which must exist.
         exchange: String = "amq.topic".into();
-        /// A client enters this virtual host, which must exist, unless its user name, a parameter or its home names another.
+        /// A client enters this virtual host, which must exist, unless its user name, a parameter or its home names
+        /// another.
         vhost: Option<String>, unset("`listeners.openwire_vhost`");
         /// A dot in a topic separates levels for routing. The default is `true` if the server is set up like RabbitMQ.
         dots_separate: bool;

@@ -1,8 +1,8 @@
 //! What is done without a client, in a session of its own. The host front end calls these methods.
 //!
-//! When a lead begins, it creates the configured destinations. At the first use of a virtual host, it gives the existing
-//! queues the options of their policies. Later it does that for the queues that the broker creates, such as those for
-//! dead letters. While policies need it, a periodic sweep looks for idle destinations and old messages.
+//! When a lead begins, it creates the configured destinations. At the first use of a virtual host, it gives the
+//! existing queues the options of their policies. Later it does that for the queues that the broker creates, such as
+//! those for dead letters. While policies need it, a periodic sweep looks for idle destinations and old messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -96,8 +96,8 @@ impl SharedJms {
         sum
     }
 
-    /// An entry in the list of the virtual hosts whose state was used since the host has last taken them. Only these can
-    /// have notices, log lines or a new deadline.
+    /// An entry in the list of the virtual hosts whose state was used since the host has last taken them. Only these
+    /// can have notices, log lines or a new deadline.
     #[inline]
     pub fn used(&self, index: usize) -> Option<NamespaceId> {
         self.vhosts.borrow().used.get(index).copied()

@@ -304,7 +304,8 @@ pub fn measure(binary: &Path, dir: &Path) -> Result<String, String> {
         "Each team may publish {LIMIT} messages a second. It offers {QUIET_RATE}, or {FLOOD_RATE} as the flooder, \
          whose sends slow down at {FLOOD_RATE} unanswered ones.\n\
          Each figure covers {MEASURED_TIME:?}. Goals: within 5 % of the limit, and a ratio of at most 2.\n\n\
-         | flooder | sent/s | confirmed/s | beside the limit | other team | quiet p99, ms | p99 in the flood, ms | ratio |\n\
+         | flooder | sent/s | confirmed/s | beside the limit | other team \
+         | quiet p99, ms | p99 in the flood, ms | ratio |\n\
          |---|---:|---:|---:|---|---:|---:|---:|\n"
     );
     for flooder in 0..TEAMS.len() {

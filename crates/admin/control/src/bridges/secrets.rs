@@ -50,7 +50,8 @@ pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
     value
 }
 
-/// The value with its passwords, for the user who has given them. Terraform replaces a bridge that reads back otherwise.
+/// The value with its passwords, for the user who has given them. Terraform replaces a bridge that reads back
+/// otherwise.
 pub fn for_creator(
     parameter: &ComponentParameter,
     user_id: &str,

@@ -49,7 +49,8 @@ macro_rules! listeners {
                 /// These listeners refuse connections without TLS.
                 #[serde(with = "list")]
                 tls_required: Vec<ListenerName>, kind(Kind::LISTENERS);
-                /// OpenWire and STOMP clients whose user has no home use this virtual host, which is created if it is missing.
+                /// OpenWire and STOMP clients whose user has no home use this virtual host, which is created if it is
+                /// missing.
                 openwire_vhost: String = "/".into(), shared;
                 /// RocketMQ clients use this virtual host unless their user has a home. It is created if it is missing.
                 remoting_vhost: String = "/".into(), shared;

@@ -144,7 +144,8 @@ impl Exemptions {
     }
 }
 
-/// Whether the request names a user who has a home, or whose only permission leads away from the listener's virtual host.
+/// Whether the request names a user who has a home, or whose only permission leads away from the listener's virtual
+/// host.
 #[inline]
 pub fn has_own_place(requester: Requester<'_>, topology: &Topology) -> bool {
     let user = requester.access_key.and_then(|name| topology.user(name));

@@ -21,7 +21,8 @@
 //! # Caveats
 //!
 //! The last input of a connection cannot wait if its socket is reset, or if its client logs in again. It then passes as
-//! an excess, unless an earlier excess is still unpaid. A worker judges that by its own sessions alone. A new lead begins with full buckets.
+//! an excess, unless an earlier excess is still unpaid. A worker judges that by its own sessions alone. A new lead
+//! begins with full buckets.
 
 mod lines;
 

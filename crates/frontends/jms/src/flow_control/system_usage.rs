@@ -1,6 +1,6 @@
-//! The limits of ActiveMQ's `systemUsage` for all waiting messages of a virtual host: the store for persistent ones, and
-//! temporary storage for the others. A message counts as its body and [`HEAD_BYTES`], once for each queue, and once for
-//! all subscriptions of a topic.
+//! The limits of ActiveMQ's `systemUsage` for all waiting messages of a virtual host: the store for persistent ones,
+//! and temporary storage for the others. A message counts as its body and [`HEAD_BYTES`], once for each queue, and once
+//! for all subscriptions of a topic.
 //!
 //! As in `memory_usage`, each send adds to an upper bound, and the queues are measured when that reaches a
 //! limit. They are also measured periodically, for what other protocols and the broker itself have added.

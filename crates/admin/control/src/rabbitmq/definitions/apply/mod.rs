@@ -6,9 +6,9 @@
 //! ```
 //!
 //! A [`Draft`] makes the changes of an import on a copy of the topology, and compares the exports before and after. So
-//! a plan covers whatever an export has, and two spellings of one value are no difference. [`in_place`] adds the changes
-//! that an import leaves out, [`prune`] the removals, and [`Applicant`] the rights. The plan is a function of the file,
-//! the topology and the [`Contents`] of its objects.
+//! a plan covers whatever an export has, and two spellings of one value are no difference. [`in_place`] adds the
+//! changes that an import leaves out, [`prune`] the removals, and [`Applicant`] the rights. The plan is a function of
+//! the file, the topology and the [`Contents`] of its objects.
 //!
 //! Invariants:
 //! - A plan with a refusal changes nothing, and an object without a step gets no entry in the log.

@@ -149,7 +149,10 @@ fn random_file(rng: &mut Rng, team: &str, hashes: &[String]) -> Value {
         let arguments = [json!([]), json!({"alternate-exchange": "amq.fanout"})];
         add(
             "exchanges",
-            json!({"name": name, "type": "direct", "auto_delete": *name == "passing", "arguments": arguments[rng.index(2)]}),
+            json!({
+                "name": name, "type": "direct", "auto_delete": *name == "passing",
+                "arguments": arguments[rng.index(2)],
+            }),
         );
         for queue in some(rng, &queues) {
             let key = rng.choose(&["k", "l"]);
@@ -323,7 +326,8 @@ fn random_files_of_two_teams_converge_and_lose_nothing() {
 #[test]
 fn a_fault_anywhere_refuses_the_whole_file() {
     let queue = json!({"vhost": "a", "name": "q"});
-    let base = json!({"vhosts": [{"name": "a"}], "queues": [queue], "exchanges": [{"vhost": "a", "name": "x", "type": "topic"}]});
+    let exchange = json!({"vhost": "a", "name": "x", "type": "topic"});
+    let base = json!({"vhosts": [{"name": "a"}], "queues": [queue], "exchanges": [exchange]});
     let mut topology = with_shared_user();
     apply(&mut topology, &base, PRUNE, &[]);
     let with = |field: &str, value: Value| {
