@@ -16,6 +16,8 @@ pub const GUIDES: &[&str] = &[
     "docs/bridges/networks.md",
     "docs/operate/replay.md",
     "docs/operate/pause.md",
+    "docs/operate/rates.md",
+    "docs/reference/order-by-key.md",
     "docs/operate/ports.md",
     "docs/operate/access.md",
     "docs/operate/permissions.md",

@@ -557,7 +557,6 @@ fn by_subject() -> Vec<Case> {
     ] {
         cases.push(Case {
             setup: ServerSetup::Asked,
-            tier: Tier::All,
             ..java(class, jars)
         });
     }

@@ -117,7 +117,6 @@ fn grpc() -> [Case; 5] {
         },
         Case {
             client_location: ClientLocation::Remote(TWO_TEAMS),
-            tier: Tier::All,
             ..java("rocketmq5.Teams", "rocketmq-grpc")
         },
         // In a network of its own: the client connects a UDP socket to a public address to find its own.
