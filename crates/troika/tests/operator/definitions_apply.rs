@@ -131,6 +131,41 @@ fn a_file_converges_without_losing_a_message() {
 }
 
 #[test]
+fn no_policy_drops_messages_between_two_steps() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    let policy = |name, pattern, priority, max| {
+        let keys = json!({"max-length": max});
+        json!({"vhost": "/", "name": name, "pattern": pattern, "priority": priority, "definition": keys})
+    };
+    let file = |policies: Value| {
+        write(
+            dir,
+            &json!({"queues": [{"vhost": "/", "name": "q"}], "policies": policies}),
+        );
+    };
+    file(json!([policy("big", "^q", 1, 9)]));
+    apply(dir, "", 0);
+    for _ in 0..2 {
+        done(dir, "send queue://q --body one");
+    }
+    file(json!([
+        policy("all", "^q", 2, 1),
+        policy("big", "^q", 3, 9)
+    ]));
+    apply(dir, "", 0);
+    file(json!([policy("big", "^other", 3, 9)]));
+    assert!(apply(dir, "--prune", 1).contains("it would lose messages"));
+    file(json!([]));
+    apply(dir, "--prune", 0);
+    assert_eq!(
+        call(api, GUEST, "GET", "/queues/%2F/q", "").json()["messages"],
+        2
+    );
+}
+
+#[test]
 fn a_user_applies_as_far_as_its_rights_go() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

@@ -73,9 +73,13 @@ impl Contents {
         };
         let mut contents = Contents {
             removed: draft.removed.iter().map(count).collect::<Result<_, _>>()?,
-            dropped: draft.dropped.iter().map(count).collect::<Result<_, _>>()?,
             ..Contents::default()
         };
+        for counted in draft.dropped.iter().map(count) {
+            let (key, messages) = counted?;
+            let most = contents.dropped.entry(key).or_default();
+            *most = messages.max(*most);
+        }
         if draft.removes_routes() {
             contents.read_delayed(handle, draft)?;
         }

@@ -1,8 +1,13 @@
 //! The steps that make a topology match a file. They are tried on a copy.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use api::definitions_plan::{ApplyOptions, FieldChange, PlanAction, PlanStep};
-use broker::id::NamespaceId;
-use broker::topology::{NamespaceAccess, PolicyLayer, Topology, TopologyChange, TopologyScope};
+use broker::id::{NamespaceId, QueueId};
+use broker::topology::{
+    NamespaceAccess, PolicyLayer, QueueOptions, Topology, TopologyChange, TopologyScope,
+};
 use declarations::predeclared::is_reserved_name;
 use declarations::rocketmq::acl_decision::is_administrator;
 use gateway::bridges::PASSWORD_MASK;
@@ -144,6 +149,14 @@ pub(super) fn scope_of<'t>(topology: &'t Topology, key: &DefinedKey) -> Option<T
     Some(topology.scope(topology.namespace(key.vhost.as_deref()?)?.id))
 }
 
+/// Of a policy or an operator policy, and else 0.
+pub(super) fn priority_of(object: &Value) -> i64 {
+    let priority = object["priority"].as_i64();
+    priority
+        .or(object["value"]["priority"].as_i64())
+        .unwrap_or(0)
+}
+
 pub(super) fn try_change(
     topology: &mut Topology,
     namespace: NamespaceId,
@@ -172,6 +185,8 @@ pub(super) struct Draft<'a> {
     pub removed: Vec<(DefinedKey, Measure)>,
     /// The questions for [`Contents::dropped`].
     pub dropped: Vec<(DefinedKey, Measure)>,
+    /// The options in the last of these questions about each queue.
+    measured: BTreeMap<QueueId, QueueOptions>,
 }
 
 impl<'a> Draft<'a> {
@@ -187,22 +202,29 @@ impl<'a> Draft<'a> {
             removals: Vec::new(),
             removed: Vec::new(),
             dropped: Vec::new(),
+            measured: BTreeMap::new(),
         };
         draft.define_all();
         draft.pruned = draft.defined.clone();
-        if planner.options.prune {
-            draft.removals = prune::removals(&draft);
-        }
-        for step in &draft.removals {
+        draft.measure_queues(&draft.defined.clone());
+        let removals = match planner.options.prune {
+            true => prune::removals(&draft),
+            false => Vec::new(),
+        };
+        for step in &removals {
             if let Some(StepWork::Remove(namespace, change)) = &step.work {
                 draft
                     .removed
                     .extend(prune::measure(before, &step.key).map(|it| (step.key.clone(), it)));
                 // `finish` reports a refusal.
                 _ = try_change(&mut draft.pruned, *namespace, change);
+                if matches!(change, TopologyChange::DeletePolicy { .. }) {
+                    draft.measure_queues(&draft.pruned.clone());
+                }
             }
         }
-        draft.measure_changes();
+        draft.removals = removals;
+        draft.measure_topics();
         draft
     }
 
@@ -271,7 +293,8 @@ impl<'a> Draft<'a> {
                 "queues" | "exchanges" => u8::from(self.known.contains_key(key)),
                 _ => 0,
             };
-            (phase, *rank)
+            // The exceptions come before the policy for all other queues.
+            (phase, *rank, Reverse(priority_of(value)))
         });
         let mut tried = Vec::new();
         for object in objects {
@@ -396,6 +419,9 @@ impl<'a> Draft<'a> {
         }
         if let Some((namespace, change)) = &plan.change {
             try_change(&mut self.defined, *namespace, change)?;
+            if matches!(change, TopologyChange::SetPolicy(_)) {
+                self.measure_queues(&self.defined.clone());
+            }
         }
         Ok(Some(plan))
     }
@@ -501,8 +527,36 @@ impl<'a> Draft<'a> {
         found.map(|it| &*it.spec.name)
     }
 
-    /// Finds the queues that get other options, also by a policy, and the partitions that can no longer be read.
-    fn measure_changes(&mut self) {
+    /// Finds the queues that have other options after a step. A limit drops messages even if a later step ends it.
+    fn measure_queues(&mut self, after: &Topology) {
+        let before = self.before;
+        for namespace in self
+            .file
+            .vhosts
+            .iter()
+            .filter_map(|it| before.namespace(it))
+        {
+            let new = after.scope(namespace.id);
+            for queue in before.scope(namespace.id).queues() {
+                let spec = &new.queue(&queue.spec.name).unwrap_or(queue).spec;
+                let options = new
+                    .queue_policies(spec)
+                    .map_or_else(|| spec.options.clone(), |it| it.options);
+                if options != *queue.spec.effective_options()
+                    && self.measured.get(&queue.id) != Some(&options)
+                {
+                    self.measured.insert(queue.id, options.clone());
+                    let key =
+                        DefinedKey::named("queues", Some(&namespace.spec.name), &queue.spec.name);
+                    self.dropped
+                        .push((key, Measure::Options(queue.clone(), Box::new(options))));
+                }
+            }
+        }
+    }
+
+    /// Finds the partitions that can no longer be read.
+    fn measure_topics(&mut self) {
         for namespace in self
             .file
             .vhosts
@@ -515,17 +569,6 @@ impl<'a> Draft<'a> {
                 self.before.scope(namespace.id),
                 self.pruned.scope(namespace.id),
             );
-            for queue in old.queues() {
-                let spec = &new.queue(&queue.spec.name).unwrap_or(queue).spec;
-                let options = new
-                    .queue_policies(spec)
-                    .map_or_else(|| spec.options.clone(), |it| it.options);
-                if options != *queue.spec.effective_options() {
-                    let measure = Measure::Options(queue.clone(), Box::new(options));
-                    self.dropped
-                        .push((key("queues", &queue.spec.name), measure));
-                }
-            }
             for topic in old.addresses() {
                 let Some(changed) = new
                     .address(&topic.spec.name)

@@ -22,7 +22,7 @@ use declarations::rocketmq::topic::retry_topic;
 use serde_json::Value;
 
 use super::contents::{Contents, Measure, Route};
-use super::draft::{Draft, Step, StepWork, scope_of};
+use super::draft::{Draft, Step, StepWork, priority_of, scope_of};
 use super::snapshot::{differences, key_of};
 use crate::rabbitmq::arguments;
 use crate::rabbitmq::definitions::export;
@@ -119,6 +119,8 @@ pub(super) fn removals(draft: &Draft<'_>) -> Vec<Step> {
         let address = scope_of(draft.before, key).and_then(|it| it.address(&key.name));
         address.is_some_and(|it| it.spec.delay_property.is_some())
     };
+    // A policy must not uncover one that is removed later.
+    steps.sort_by_key(|it| draft.known.get(&it.key).map_or(0, priority_of));
     steps.sort_by_key(|Step { key, .. }| match &*key.category {
         "parameters" if key.qualifier != OPERATOR_POLICY_COMPONENT => 0,
         "permissions" => 1,
