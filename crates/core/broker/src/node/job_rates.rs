@@ -21,9 +21,16 @@ enum JobPayer {
     User(Arc<str>),
 }
 
-/// The buckets for messages and for bytes.
 #[derive(Debug, Default)]
-pub(super) struct JobRates(BTreeMap<JobPayer, [TokenBucket; 2]>);
+struct JobAccount {
+    /// For messages and for bytes.
+    buckets: [TokenBucket; 2],
+    /// When the next job that must wait tries again, in microseconds. So jobs come back at the rate, not all at once.
+    next_try_us: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct JobRates(BTreeMap<JobPayer, JobAccount>);
 
 impl JobRates {
     /// Pays for an occurrence, or returns when to try again.
@@ -41,16 +48,23 @@ impl JobRates {
         let rates = |it: &PublishRate| [it.messages, it.bytes].map(|max| max.unwrap_or(u64::MAX));
         let mut ready_at = now;
         for (payer, rate) in payers.clone() {
-            let buckets = self.0.entry(payer.clone()).or_default();
-            for (bucket, rate) in buckets.iter().zip(rates(rate)) {
-                ready_at = ready_at.max(bucket.ready_at(rate).unwrap_or(Millis(u64::MAX)));
+            let account = self.0.entry(payer.clone()).or_default();
+            let costs = [1, job.native.len() as u64];
+            for ((bucket, rate), cost) in account.buckets.iter().zip(rates(rate)).zip(costs) {
+                let ready = bucket.ready_at(rate).unwrap_or(Millis(u64::MAX));
+                if ready > now {
+                    let at_us = account.next_try_us.max(ready.0.saturating_mul(1000));
+                    let at_us = at_us.min(now.plus(WAIT_MS_MAX).0 * 1000);
+                    account.next_try_us = at_us + cost * 1_000_000 / rate.max(1);
+                    ready_at = ready_at.max(Millis(at_us / 1000));
+                }
             }
         }
         if ready_at > now {
             return Err(now.plus(ready_at.since(now).clamp(WAIT_MS_MIN, WAIT_MS_MAX)));
         }
         for (payer, rate) in payers {
-            let [messages, bytes] = self.0.entry(payer.clone()).or_default();
+            let [messages, bytes] = &mut self.0.entry(payer.clone()).or_default().buckets;
             let [messages_max, bytes_max] = rates(rate);
             messages.take(1, messages_max, now);
             bytes.take(job.native.len() as u64, bytes_max, now);
