@@ -913,6 +913,9 @@ export const reasons: Record<string, string> = {
   'queue "{}" is exclusive to a connection': '队列“{1}”被一个连接独占',
   'it has a permission that the file lacks, and only an administrator may remove that':
     '它有一项文件里没有的权限，只有管理员可以删除该权限',
+  'only a policy can set it': '只能由策略设置',
+  'its home, virtual host "{}", does not exist': '它的归属虚拟主机“{1}”不存在',
+  'its group is held': '它的消费者组暂不删除',
   'it belongs to a migration': '它属于一次迁移',
   'the administrator who applies a file must stay one': '应用文件的管理员必须仍是管理员',
   'the last administrator must stay one': '最后一个管理员必须仍是管理员',
