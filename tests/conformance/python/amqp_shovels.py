@@ -34,7 +34,11 @@ def shovel(broker, name, source, target, **keys):
 
 
 def await_deleted(broker, name):
-    broker.s.until(f"the end of {name}", lambda: broker.http("GET", f"parameters/shovel/%2F/{name}")[0] == 404)
+    # The list has no passwords, which the shovel's own route shows to its creator.
+    def is_listed():
+        return any(it["name"] == name for it in broker.http("GET", "parameters/shovel/%2F")[1])
+
+    broker.s.until(f"the end of {name}", lambda: not is_listed())
 
 
 def is_old(broker):

@@ -21,6 +21,7 @@ use crate::{cargo, target};
 const CORRECTED: &[(&str, &str)] = &[
     ("amqp_migration", INCOMPLETE_CUTOVER),
     ("amqp_permissions", REVOKED_RIGHT),
+    ("amqp_shovels", "it expects that a shovel's creator cannot read its password"),
     ("cluster hands a virtual host to another under load", "it expects the exit code 0 of an unverified cutover"),
     ("cluster has ActiveMQ's features from machine version 3", OLD_MACHINE_VERSION),
     ("cluster soak of one node", "it expects that the default retention removes unread messages"),
