@@ -100,8 +100,12 @@ const openTopic = () => page.goto(`${address}/#/topics/%2F/${topic}`);
 async function see_the_subscribers() {
   await openTopic();
   await row('all prices').waitFor();
-  assert.deepEqual(await cells(row('all prices')), ['all prices', 'archive offline', topic, '', '3', '0']);
-  assert.deepEqual(await cells(row('ticker')), ['non-durable', 'ticker', 'prices.>', 'price IS NOT NULL', '0', '0']);
+  const [offline, online] = [await cells(row('all prices')), await cells(row('ticker'))];
+  // The last cell has the age of the oldest message.
+  assert.match(offline.pop(), /^\d/);
+  assert.doesNotMatch(online.pop(), /\d/);
+  assert.deepEqual(offline, ['all prices', 'archive offline', topic, '', '3', '0']);
+  assert.deepEqual(online, ['non-durable', 'ticker', 'prices.>', 'price IS NOT NULL', '0', '0']);
   assert.equal(await page.locator('tbody tr').count(), 2);
 }
 

@@ -32,6 +32,7 @@ const CORRECTED: &[(&str, &str)] = &[
     ("guide docs/reference/broker-conf.md", "it expects an import without the key that keeps Apache's retention"),
     ("guide docs/reference/rabbitmq-conf.md", "it expects an import without the key that keeps RabbitMQ's names"),
     ("guides", "it expects redirects from the manual's former addresses"),
+    ("jms_console", "it expects a table without the age of the oldest message"),
     ("migration from ActiveMQ", INCOMPLETE_CUTOVER),
     ("mqtt_earlier_rules", "it sets the removed key `mqtt.full_queue_refuses_all`"),
     ("rocketmq.Migration rocketmq-5.3", INCOMPLETE_CUTOVER),

@@ -22,7 +22,7 @@ public final class OrderByKey {
   }
 
   private static void play(Scenario s) throws Exception {
-    s.operate("policy", "set", "keys", ".*", "{\"message-group-by\": \"header:customer\"}", "--apply-to", "queues");
+    s.operate("policy", "set", "keys", ".*", "{\"message-group-by\":\"header:customer\"}", "--apply-to", "queues");
     Connection optimized = Jms.open(s, s.openwireUrl() + "?jms.optimizeAcknowledge=true");
     Session session = optimized.createSession(false, Session.AUTO_ACKNOWLEDGE);
     Queue queue = session.createQueue("orders");
