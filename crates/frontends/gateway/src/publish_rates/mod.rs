@@ -28,6 +28,7 @@ mod lines;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use broker::id::{Millis, NamespaceId, SessionId};
@@ -322,12 +323,13 @@ impl PublishRates {
 
     /// `None` unless a limit applies to the session.
     fn allowance(&mut self, session: SessionId, cx: &Context<'_>) -> Option<&mut Allowance> {
-        if !self.allowances.contains_key(&session) {
-            let holder = cx.memory_holder(session)?;
-            let allowance = Allowance::new(holder.namespace(), Some(holder.user()));
-            self.allowances.insert(session, allowance);
-        }
-        let allowance = self.allowances.get_mut(&session)?;
+        let allowance = match self.allowances.entry(session) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(free) => {
+                let holder = cx.memory_holder(session)?;
+                free.insert(Allowance::new(holder.namespace(), Some(holder.user())))
+            }
+        };
         allowance.follow(cx.topology);
         allowance.is_limited.then_some(allowance)
     }

@@ -70,7 +70,7 @@ pub(super) fn differences(old: Option<&Value>, new: Option<&Value>) -> Vec<Field
         object
             .into_iter()
             .for_each(|it| flatten(String::new(), it, &mut fields));
-        fields.retain(|name, value| !UNSHOWN.contains(&&**name) && !(is_whole && is_empty(value)));
+        fields.retain(|name, value| !(UNSHOWN.contains(&&**name) || is_whole && is_empty(value)));
         fields
     });
     let names = BTreeSet::from_iter(old.keys().chain(new.keys()));
