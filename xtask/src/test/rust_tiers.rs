@@ -15,6 +15,7 @@ const TIERS: &[(&str, &str, Tier)] = &[
     (SIMULATOR, "cluster::reattaching::each_omitted_rule_is_detected", All),
     (PROPERTIES, "rights::a_seed_repeats_its_run", All),
     (PROPERTIES, "rights::the_judge_catches_a_planted_configuration", All),
+    (PROPERTIES, "rights::the_judge_catches_planted_permissions", All),
     (PROPERTIES, "rights::the_judge_catches_a_planted_home", All),
     // Each run of `nobody_exceeds_its_rights` has a short part of this.
     (PROPERTIES, "rights::tenants_with_the_same_names", All),

@@ -12,7 +12,7 @@ const PREFIX: &str = "follower: ";
 pub const QUICK: &[(&str, Tier)] = &[
     ("amqp_basics", Tier::Short),
     ("amqp_blocked", Tier::Ci),
-    ("amqp_memory_share", Tier::Ci),
+    ("amqp_memory_share", Tier::All),
     ("amqp_permissions", Tier::All),
     ("amqp10_go_amqp", Tier::All),
     ("amqp.Encrypted amqp-5", Tier::Ci),

@@ -212,7 +212,9 @@ mod tests {
         let (in_ci, all) = (names(&["--ci"]), names(&["--all"]));
         for (repeat, shown) in SLOW_REPEATS {
             assert!(
-                all.contains(*repeat) && shown.iter().all(|it| in_ci.contains(*it)),
+                all.contains(*repeat)
+                    && !in_ci.contains(*repeat)
+                    && shown.iter().all(|it| in_ci.contains(*it)),
                 "{repeat}"
             );
         }
