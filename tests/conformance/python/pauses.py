@@ -1,4 +1,7 @@
-"""An operator pauses queues, a session, a stream and a group. Their clients get nothing, and go on afterwards."""
+"""An operator pauses queues, a session, a stream and a group. Their clients get nothing, and go on afterwards.
+
+Rates slow a stream's readers and a virtual host's publishers.
+"""
 
 import asyncio
 import json
@@ -123,4 +126,23 @@ def rocketmq_group(s):
     s.ok("a group waits, and another one goes on")
 
 
-run(queue_across_a_kill, permission, mqtt_session, stream_at_a_rate, rocketmq_group)
+def publishers_at_a_rate(s):
+    s.request("/vhost-limits/%2F/max-publish-rate", "PUT", {"value": 20})
+    confirming, transacted = s.open().channel(), s.open().channel()
+    confirming.queue_declare("slowed", durable=True)
+    confirming.confirm_delivery()
+    transacted.tx_select()
+    bodies = [str(number).encode() for number in range(20)]
+    for body in bodies[:10]:
+        confirming.basic_publish("", "slowed", body)
+    for body in bodies[10:]:
+        transacted.basic_publish("", "slowed", body)
+    transacted.tx_commit()
+    s.equal(bodies, [confirming.basic_get("slowed", auto_ack=True)[2] for _ in bodies], "the slowed messages")
+    metrics = urlopen(f"http://{s.host}:{s.args['metrics']}/metrics").read().decode()
+    s.check('troika_limits_met_total{limit="messages per second of a virtual host"}' in metrics, "the metric")
+    s.request("/vhost-limits/%2F/max-publish-rate", "DELETE")
+    s.ok("a publish rate slows confirms and transactions, and drops nothing")
+
+
+run(queue_across_a_kill, permission, mqtt_session, stream_at_a_rate, rocketmq_group, publishers_at_a_rate)
