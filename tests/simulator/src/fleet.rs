@@ -35,7 +35,7 @@ const SIZE: u64 = 10_000;
 const WAVE: usize = 250;
 const KEEP_ALIVE_S: u16 = 600;
 const IDLE_TURNS: usize = 200;
-const BYTES_PER_CONNECTION_MAX: u64 = 7400;
+const BYTES_PER_CONNECTION_MAX: u64 = 7 << 10;
 /// A turn visits 1,024 queues before its commit, and as many after it.
 const DELIVERIES_PER_TURN_MAX: usize = 2 * 1024;
 const TOPIC: &str = "fleet/all";

@@ -172,7 +172,8 @@ impl SimQueue {
                     first: self.counts_returns(),
                     attempts_max: Some(-1),
                     ..ReturnOptions::default()
-                },
+                }
+                .into(),
                 ..QueueOptions::default()
             },
             ..QueueSpec::new(self.name(), self.durability())

@@ -59,8 +59,9 @@ impl QueueSpec {
             deduplication: None,
             returns: ReturnOptions {
                 attempts_max: Some(-1),
-                ..options.returns
-            },
+                ..*options.returns
+            }
+            .into(),
             // Without its target, a message that a consumer rejects would be lost.
             dead_letter: options.dead_letter.clone(),
             dead_letter_strategy: options.dead_letter_strategy,

@@ -268,6 +268,7 @@ fn add_operator_policy(options: &mut QueueOptions, policy: &PolicyOptions) {
 }
 
 fn add_limits(options: &mut QueueOptions, policy: &PolicyOptions) {
+    let returns = &mut *options.returns;
     for (limit, other) in [
         (&mut options.message_ttl_ms, policy.message_ttl_ms),
         (&mut options.idle_ms, policy.idle_ms),
@@ -277,15 +278,15 @@ fn add_limits(options: &mut QueueOptions, policy: &PolicyOptions) {
         (&mut options.history_ms, policy.history_ms),
         (&mut options.history_bytes_max, policy.history_bytes_max),
         (&mut options.delivery_rate, policy.delivery_rate),
-        (&mut options.returns.delay.min_ms, policy.retry_delay.min_ms),
-        (&mut options.returns.delay.max_ms, policy.retry_delay.max_ms),
+        (&mut returns.delay.min_ms, policy.retry_delay.min_ms),
+        (&mut returns.delay.max_ms, policy.retry_delay.max_ms),
     ] {
         *limit = match (*limit, other) {
             (Some(limit), Some(other)) => Some(limit.min(other)),
             (limit, other) => limit.or(other),
         };
     }
-    let attempts_max = &mut options.returns.attempts_max;
+    let attempts_max = &mut returns.attempts_max;
     *attempts_max = match (*attempts_max, policy.attempts_max) {
         // A negative number is no limit.
         (Some(max), Some(other)) if max < 0 || other < 0 => Some(max.max(other)),

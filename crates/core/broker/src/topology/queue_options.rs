@@ -1,5 +1,6 @@
 //! What the declaration of a queue or a policy decides about its messages and consumers.
 
+use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, LazyLock};
 
 use super::deduplication::DeduplicationSpec;
@@ -45,7 +46,7 @@ pub struct QueueOptions {
     pub priority_default: u8,
     /// Lower priorities count as this one.
     pub priority_min: u8,
-    pub returns: ReturnOptions,
+    pub returns: QueueReturns,
     /// The queue is deleted after this time without consumers, declarations and fetches.
     pub idle_ms: Option<u64>,
     pub dead_letter: Option<DeadLetter>,
@@ -188,6 +189,37 @@ impl ReturnOptions {
         let attempts_max = self.attempts_max.or(self.attempts_default);
         let attempts_max = attempts_max.unwrap_or(Self::ATTEMPTS_MAX.into());
         u32::try_from(attempts_max).ok().filter(|_| self.first)
+    }
+}
+
+/// The [`ReturnOptions`] of a queue. Most queues have the defaults, which take no memory here.
+#[derive(Clone, Eq, Debug, Default)]
+pub struct QueueReturns(Option<Arc<ReturnOptions>>);
+
+impl From<ReturnOptions> for QueueReturns {
+    fn from(options: ReturnOptions) -> QueueReturns {
+        QueueReturns((options != ReturnOptions::default()).then(|| Arc::new(options)))
+    }
+}
+
+impl Deref for QueueReturns {
+    type Target = ReturnOptions;
+
+    fn deref(&self) -> &ReturnOptions {
+        static DEFAULT: LazyLock<ReturnOptions> = LazyLock::new(ReturnOptions::default);
+        self.0.as_deref().unwrap_or(&DEFAULT)
+    }
+}
+
+impl DerefMut for QueueReturns {
+    fn deref_mut(&mut self) -> &mut ReturnOptions {
+        Arc::make_mut(self.0.get_or_insert_default())
+    }
+}
+
+impl PartialEq for QueueReturns {
+    fn eq(&self, other: &QueueReturns) -> bool {
+        **self == **other
     }
 }
 

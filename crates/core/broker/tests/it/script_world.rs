@@ -557,7 +557,8 @@ impl ScriptWorld {
                 attempts_max: words.number("max-attempts").map(|max| max as i64),
                 delay: retry_delay(words),
                 ..ReturnOptions::default()
-            },
+            }
+            .into(),
             priority_min: 0,
             ack_timeout_is_error: false,
             idle_ms: words.time("idle"),

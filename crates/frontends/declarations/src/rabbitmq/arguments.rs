@@ -154,7 +154,8 @@ pub(super) fn queue_options(
                 min_ms: positive("x-delayed-retry-min"),
                 max_ms: positive("x-delayed-retry-max"),
             },
-        },
+        }
+        .into(),
         idle_ms: number("x-expires"),
         dead_letter: text(DEAD_LETTER_ADDRESS).map(|address| DeadLetter {
             address,

@@ -45,7 +45,8 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
                     min_ms: Some(5),
                     max_ms: Some(6),
                 },
-            },
+            }
+            .into(),
             message_ttl_ms: Some(1000),
             idle_ms: Some(1),
             dead_letter: Some(DeadLetter {

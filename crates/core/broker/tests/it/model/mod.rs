@@ -147,7 +147,8 @@ impl BrokerModel {
                 first: is_counting(number, seed),
                 attempts_max: Some(-1),
                 ..ReturnOptions::default()
-            };
+            }
+            .into();
             spec.options.history_ms = history::keeps_history(seed).then_some(1 << 40);
             let change = TopologyChange::DeclareQueue(spec);
             let result = world.done(SessionId(1), |token| {
