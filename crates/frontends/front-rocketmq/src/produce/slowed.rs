@@ -20,6 +20,8 @@ use crate::connection::{Request, RocketmqScope};
 
 /// The three attempts of a producer end within its 3 s.
 const WAIT_MS_MAX: u64 = 900;
+/// Waits end at multiples of this time. So a flood gets its refusals in batches, and not with a turn and a write each.
+const REFUSAL_STEP_MS: u64 = 20;
 /// Once the waiting sends of a connection have this size, further ones are refused at once.
 const BYTES_MAX: usize = 4 << 20;
 
@@ -121,12 +123,13 @@ impl SlowedSends {
             cx.continue_later(session, user);
         }
         let frame = request.frame.to_vec();
+        let latest = cx.steady_now().plus(WAIT_MS_MAX).0;
         self.bytes += frame.len();
         self.sends.push_back(SlowedSend {
             send: WaitingSend { responder, frame },
             namespace,
             user: id.cloned(),
-            refused_at: cx.steady_now().plus(WAIT_MS_MAX),
+            refused_at: SteadyTime(latest - latest % REFUSAL_STEP_MS),
         });
         Ok(true)
     }
