@@ -88,6 +88,12 @@ pub fn queue(
         messages_delayed: is_quorum.then_some(status.delayed),
         messages_dlx: is_quorum.then_some(status.undelivered),
         message_bytes_dlx: is_quorum.then_some(sizes.undelivered_bytes),
+        delivery_limit: is_quorum.then(|| {
+            spec.effective_options()
+                .returns
+                .effective_attempts_max()
+                .into()
+        }),
         oldest_age_seconds: None,
         head_message_timestamp: None,
         consumer_capacity: capacity,

@@ -66,6 +66,9 @@ pub struct RabbitQueue {
     pub messages_dlx: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_bytes_dlx: Option<u64>,
+    /// Of quorum queues: the limit that is in force. NServiceBus takes a missing field for no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delivery_limit: Option<RabbitLimit>,
     /// How long the oldest ready message has waited. RabbitMQ has no such field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_age_seconds: Option<u64>,
@@ -102,6 +105,24 @@ pub struct RabbitQueue {
     pub owner_pid: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub typed_arguments: Option<TypedFields>,
+}
+
+/// A number, or the word `unlimited`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub enum RabbitLimit {
+    Number(u32),
+    Word(String),
+}
+
+impl From<Option<u32>> for RabbitLimit {
+    fn from(limit: Option<u32>) -> RabbitLimit {
+        limit.map_or_else(
+            || RabbitLimit::Word("unlimited".to_owned()),
+            RabbitLimit::Number,
+        )
+    }
 }
 
 /// A queue with its consumers.
