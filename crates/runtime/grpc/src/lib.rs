@@ -28,8 +28,8 @@
 //! - The size of a request, and that of its decoded form, is checked before the memory is allocated.
 //! - A large answer of another process is read only when there is room for all of it (`answer_room`).
 //!
-//! Caveats: leases are renewed only while the connection that received them lasts. Compressed calls, the pull
-//! consumer and the simple consumer of lite topics are refused.
+//! Caveats: leases are renewed only while the connection that received them lasts. Compressed calls and the pull
+//! consumer are refused.
 
 mod answer_room;
 mod brokers;

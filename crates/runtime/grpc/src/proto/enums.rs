@@ -55,7 +55,9 @@ pub mod client_type {
     pub const PRODUCER: i32 = 1;
     pub const PUSH_CONSUMER: i32 = 2;
     pub const SIMPLE_CONSUMER: i32 = 3;
+    pub const PULL_CONSUMER: i32 = 4;
     pub const LITE_PUSH_CONSUMER: i32 = 5;
+    pub const LITE_SIMPLE_CONSUMER: i32 = 6;
 }
 
 pub mod lite_subscription_action {

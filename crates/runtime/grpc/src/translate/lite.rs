@@ -29,7 +29,10 @@ pub fn check_group(settings: &Settings, group: &SubscriptionGroupConfig) -> Resu
         return Ok(());
     };
     let name = names::group(&wanted.group)?;
-    let is_lite = settings.client_type == Some(client_type::LITE_PUSH_CONSUMER);
+    let is_lite = matches!(
+        settings.client_type,
+        Some(client_type::LITE_PUSH_CONSUMER | client_type::LITE_SIMPLE_CONSUMER)
+    );
     let fault = match group.lite_bind_topic() {
         None if is_lite => "regular group cannot use LITE mode",
         Some(_) if !is_lite => "lite group must use LITE mode",

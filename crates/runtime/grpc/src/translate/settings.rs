@@ -54,7 +54,8 @@ pub fn registration(
         (
             kind @ (client_type::PUSH_CONSUMER
             | client_type::SIMPLE_CONSUMER
-            | client_type::LITE_PUSH_CONSUMER),
+            | client_type::LITE_PUSH_CONSUMER
+            | client_type::LITE_SIMPLE_CONSUMER),
             None,
             Some(wanted),
         ) => {
@@ -72,7 +73,9 @@ pub fn registration(
             heartbeat.consumer_data_set.push(ConsumerData {
                 consume_from_where: Some(ConsumeFromWhere::LastOffset),
                 consume_type: Some(match kind {
-                    client_type::SIMPLE_CONSUMER => ConsumeType::Actively,
+                    client_type::SIMPLE_CONSUMER | client_type::LITE_SIMPLE_CONSUMER => {
+                        ConsumeType::Actively
+                    }
                     _ => ConsumeType::Passively,
                 }),
                 group_name: names::group(&wanted.group)?.to_owned(),
@@ -81,9 +84,8 @@ pub fn registration(
                 unit_mode: false,
             });
         }
-        (kind, ..) if kind > client_type::SIMPLE_CONSUMER => {
-            let message =
-                "Troika has no pull consumers for gRPC, and only push consumers for lite topics";
+        (client_type::PULL_CONSUMER, ..) => {
+            let message = "Troika has no pull consumers for gRPC";
             return Err(Status::new(code::NOT_IMPLEMENTED, message));
         }
         _ => {
