@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// A key with its value.
+#[derive(Clone)]
 pub struct PropertyLine {
     /// Of the line where it begins.
     pub number: usize,

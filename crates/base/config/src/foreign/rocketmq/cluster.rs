@@ -156,7 +156,7 @@ fn merge(
     );
     let hosts = Vec::from_iter(with_data.iter().map(|node| listen_host(files, node)));
     for file in files {
-        let mut own = translator::translate(file, RocketmqPart::Broker, above);
+        let mut own = translator::translate(file.clone(), RocketmqPart::Broker, above);
         let port = groups
             .iter()
             .zip(&ports)

@@ -27,6 +27,7 @@ const NAME_SERVER_KEYS: [&str; 4] = [
     "enableControllerInNamesrv",
 ];
 
+#[derive(Clone)]
 pub(super) struct BrokerConfFile {
     pub path: PathBuf,
     /// Without blanks around keys and values.

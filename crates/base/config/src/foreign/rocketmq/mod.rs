@@ -11,8 +11,8 @@
 //! - `proxy_file`: `rmq-proxy.json`. `lenient_json`: its syntax.
 //! - `store`: keeps our data apart from RocketMQ's.
 //!
-//! RocketMQ uses the default for a value that it cannot parse, also for one with a trailing blank. Here blanks are
-//! removed, and any other such value is refused.
+//! `unreadable` has RocketMQ's rule for a value that it cannot parse. Caveat: that includes a value with a trailing
+//! blank, which is removed here.
 
 mod access;
 mod cluster;
@@ -31,6 +31,7 @@ mod store;
 mod tests;
 mod tls;
 mod translator;
+mod unreadable;
 
 use std::path::{Path, PathBuf};
 
@@ -180,7 +181,7 @@ pub(crate) fn translate(
 ) -> Result<TranslatedSettings, ConfigError> {
     let file = BrokerConfFile::read(path)?;
     let part = part.unwrap_or_else(|| file.part());
-    Ok(translator::translate(&file, part, above))
+    Ok(translator::translate(file, part, above))
 }
 
 /// Translates the content of a broker's file. It reads no file.
@@ -189,5 +190,5 @@ pub fn translate_bytes(path: &Path, bytes: &[u8]) -> Result<TranslatedSettings, 
         BrokerConfFile::parse(path, bytes)?,
         SettingsAboveConf::default(),
     );
-    Ok(translator::translate(&file, RocketmqPart::Broker, above))
+    Ok(translator::translate(file, RocketmqPart::Broker, above))
 }

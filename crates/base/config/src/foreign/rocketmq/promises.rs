@@ -1,6 +1,7 @@
-//! The keys that promise security or replication. A server never starts with less than these ask for.
+//! The keys that promise security or replication. A server never starts with less than RocketMQ reads in these.
 
 use super::translator::{choice, number};
+use super::unreadable::NO_ROLE;
 
 /// What a key asks for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,6 +64,6 @@ fn is_replicated_role(value: &str) -> Result<bool, String> {
     match value.to_ascii_uppercase().as_str() {
         "ASYNC_MASTER" => Ok(false),
         "SYNC_MASTER" | "SLAVE" => Ok(true),
-        _ => Err("it must be ASYNC_MASTER, SYNC_MASTER or SLAVE".into()),
+        _ => Err(NO_ROLE.into()),
     }
 }

@@ -53,6 +53,38 @@ fn report(line: &str) -> String {
     found.keys[0].to_string()
 }
 
+#[test]
+fn an_unreadable_value_has_the_effect_that_it_has_in_rocketmq() {
+    let settings = |text: &str| {
+        translate_bytes(Path::new("f"), text.as_bytes())
+            .unwrap()
+            .to_toml()
+    };
+    for (written, read) in [
+        ("brokerId = 0 ## master", "brokerId=0"),
+        ("listenPort=10921 # second", ""),
+        ("fileReservedTime=48h", ""),
+        ("aclEnable=false # later", "aclEnable=false"),
+        (
+            "autoCreateTopicEnable=true # for tests",
+            "autoCreateTopicEnable=false",
+        ),
+        (
+            "brokerRole=SLAVE # copy\nbrokerId=1",
+            "brokerRole=ASYNC_MASTER\nbrokerId=1",
+        ),
+        ("enableDLegerCommitLog=yes", "enableDLegerCommitLog=false"),
+        ("brokerName=west # ours", "brokerName=west"),
+    ] {
+        assert_eq!(settings(written), settings(read), "{written}");
+        assert!(
+            report(written).contains("with a change: it must be"),
+            "{written}"
+        );
+        load(written, "").unwrap();
+    }
+}
+
 fn names(listeners: impl Iterator<Item = (ListenerName, u16)>) -> String {
     let names = listeners.map(|(name, port)| format!("{name}={port}"));
     Vec::from_iter(names).join(" ")
@@ -209,9 +241,16 @@ fn each_kind_of_key_has_its_report() {
         ("aclEnable＝true", "refused: write aclEnable= with"),
         ("aclEnable=yes", "refused: it must be true or false"),
         (
-            "fileReservedTime=48 # hours",
-            "; a comment needs a line of its own",
+            "aclEnable=true # on",
+            "refused: it must be true or false; a comment needs a line of its own",
         ),
+        ("brokerPermission=4 # read", "refused: it must be a whole"),
+        ("listenPort=70000", "refused: it must be a whole"),
+        (
+            "brokerId=1 # slave\nbrokerRole=SLAVE",
+            "refused: it must be",
+        ),
+        ("brokerName=a b", "refused: it must be one name"),
         (
             "storePathRootDir=D:\\rocketmq",
             "refused: it must be a path, written with /",

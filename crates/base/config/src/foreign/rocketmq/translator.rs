@@ -9,7 +9,11 @@ use toml::Value;
 use super::access::AccessKeys;
 use super::file::BrokerConfFile;
 use super::promises::{ConfPromise, promise};
-use super::{RocketmqPart, SettingsAboveConf, elections, ignored, launch, replication, store, tls};
+use super::unreadable::{NO_CHOICE, NO_NAME, NO_NUMBER};
+use super::{
+    RocketmqPart, SettingsAboveConf, elections, ignored, launch, replication, store, tls,
+    unreadable,
+};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
 use crate::foreign::catalog::{USUAL, fulfilled};
 use crate::foreign::java_options::JavaProperty;
@@ -52,7 +56,39 @@ struct BrokerConfTranslator<'a> {
     place: String,
 }
 
+/// Keys depend on each other, so the file is translated again with the values that RocketMQ uses for unreadable ones.
 pub(super) fn translate(
+    mut file: BrokerConfFile,
+    part: RocketmqPart,
+    above: SettingsAboveConf,
+) -> TranslatedSettings {
+    let mut replaced = Vec::new();
+    loop {
+        let (mut found, count) = (translate_lines(&file, part, above), replaced.len());
+        let is_slave = replication::role_of(&file) == Some(ReplicationRole::Slave);
+        for (at, (line, key)) in file.lines.iter_mut().zip(&found.keys).enumerate() {
+            // RocketMQ refuses a slave with the default id, too.
+            if let Refused(why) = &key.outcome
+                && !(is_slave && line.key == "brokerId")
+                && let Some((value, how)) = unreadable::replacement(line, why)
+            {
+                replaced.push((at, format!("{why}; {how}")));
+                line.value = value;
+            }
+        }
+        if replaced.len() == count {
+            for (at, how) in replaced {
+                if !matches!(found.keys[at].outcome, Refused(_)) {
+                    found.keys[at].outcome = Changed(how);
+                }
+            }
+            return found;
+        }
+    }
+}
+
+/// The result has one key for each line.
+fn translate_lines(
     file: &BrokerConfFile,
     part: RocketmqPart,
     above: SettingsAboveConf,
@@ -153,16 +189,16 @@ fn refusal(why: String, value: &str) -> KeyOutcome {
 
 pub(super) fn choice(value: &str) -> Result<bool, String> {
     let parsed = value.to_ascii_lowercase().parse();
-    parsed.map_err(|_| "it must be true or false".into())
+    parsed.map_err(|_| NO_CHOICE.into())
 }
 
 pub(super) fn number(value: &str, range: RangeInclusive<i64>) -> Result<i64, String> {
     let (min, max) = (*range.start(), *range.end());
     let parsed = value.parse().ok().filter(|number| range.contains(number));
     parsed.ok_or_else(|| match (min, max) {
-        (i64::MIN, _) => "it must be a whole number".into(),
-        (_, i64::MAX) => format!("it must be a whole number, at least {min}"),
-        _ => format!("it must be a whole number from {min} to {max}"),
+        (i64::MIN, _) => NO_NUMBER.into(),
+        (_, i64::MAX) => format!("{NO_NUMBER}, at least {min}"),
+        _ => format!("{NO_NUMBER} from {min} to {max}"),
     })
 }
 
@@ -250,7 +286,7 @@ impl BrokerConfTranslator<'_> {
         }
         let within = |min: u64, max: u64| number(value, min as i64..=max as i64);
         let name = || match value.contains(char::is_whitespace) {
-            true => Err("it must be one name, without blanks"),
+            true => Err(NO_NAME),
             false => Ok(value),
         };
         Ok(match key {
