@@ -24,6 +24,8 @@ use super::masters::ListedBrokers;
 use crate::plan::survey::SourceSurvey;
 
 const ADMINISTRATOR: &str = "administrator";
+/// Gives a user the checks of ACL 1.0.
+const ACCOUNT_TAG: &str = "acl-account";
 const SUPER_ENTRY: &str = "Super * All Allow";
 const HIDDEN: &str = "not carried over, because the source hides their SecretKey";
 const UNENFORCED: &str = "the source's accounts bind only clients that need credentials here; clients of this machine \
@@ -127,6 +129,7 @@ impl SourceAccounts {
 
     fn add_account(&mut self, account: PlainAccount) {
         let mut tags = Vec::from_iter(account.admin.then(|| ADMINISTRATOR.into()));
+        tags.push(ACCOUNT_TAG.into());
         let white = account.white_remote_address.unwrap_or_default();
         match white.parse::<WhiteAddress>() {
             Ok(white) => white.set_in(&mut tags),

@@ -3,13 +3,15 @@
 //!
 //! A request with a word or a name that can have no effect is refused. An account that RocketMQ has accepted, in a file
 //! or at the source of a migration, gets the effect that it has there, and a note.
+//!
+//! The user of an account has the tag [`ACCOUNT_TAG`], because ACL 1.0 checks fewer requests than ACL 2.0.
 
 use std::collections::HashSet;
 
 use broker::limits_met::RefusalReason;
 use broker::topology::{
     ACCESS_RULES_MAX, AccessLayer, AccessRule, RuledKind, RuledOperation, SigningSecret, Topology,
-    TopologyChange, UserSpec,
+    TopologyChange, UserOrigin, UserSpec,
 };
 use remoting::header::admin::CreateAccessConfig;
 
@@ -22,6 +24,7 @@ use super::topic::RETRY_PREFIX;
 
 /// A reserved parameter: the entries of the global white list, one on each line.
 pub const WHITE_LIST: &str = "\0rocketmq-acl/white-list";
+pub const ACCOUNT_TAG: &str = "acl-account";
 pub const OPERATIONS: [RuledOperation; 2] = [RuledOperation::Publish, RuledOperation::Consume];
 /// Apache refuses shorter keys.
 const KEY_CHARS_MIN: usize = 7;
@@ -136,6 +139,11 @@ impl AccountEdit {
         let user = subject.user.get_or_insert(created);
         let secret = self.secret.clone().or(user.signing_secret.take());
         user.signing_secret = Some(secret.ok_or_else(short_keys)?);
+        // One of Troika's own users only gets the entries.
+        let is_own = user.origin == UserOrigin::Configuration || !user.password_hash.is_empty();
+        if !is_own && !is_account(user) {
+            user.tags.push(ACCOUNT_TAG.into());
+        }
         if self.is_admin.is_none() && self.parts.is_empty() {
             return Ok(());
         }
@@ -178,6 +186,7 @@ impl AccountEdit {
     /// admin has all rights, `PUB` does not deny consuming, and `DENY` denies every action.
     pub fn apply_as_acl_2(&self, subject: &mut AclSubject) -> Result<(), String> {
         self.apply(subject)?;
+        subject.user.iter_mut().for_each(end_account);
         let rules = &mut subject.permission.rules;
         rules.retain(|rule| rule.allows || rule.operations == OPERATIONS);
         for rule in rules.iter_mut().filter(|rule| !rule.allows) {
@@ -217,6 +226,15 @@ impl AccountPart {
         let rules = lists.into_iter().rev().flatten().collect();
         Ok(AccountPart { layer, kind, rules })
     }
+}
+
+pub fn is_account(user: &UserSpec) -> bool {
+    user.tags.iter().any(|tag| **tag == *ACCOUNT_TAG)
+}
+
+/// The user gets the checks of ACL 2.0 from now on.
+pub fn end_account(user: &mut UserSpec) {
+    user.tags.retain(|tag| **tag != *ACCOUNT_TAG);
 }
 
 /// The entries of the global white list.

@@ -75,6 +75,49 @@ pub fn operations_of(code: Option<RequestCode>, action: Action) -> &'static [Rul
     }
 }
 
+/// Whether ACL 1.0 lets every account make this request, which only shows names, settings or figures.
+///
+/// It does not check some other requests either, such as batches, POP, messages by id and resets of offsets. Those keep
+/// their checks here, because they would undo a `DENY`.
+pub fn is_open_to_accounts(code: RequestCode) -> bool {
+    use RequestCode as Code;
+    matches!(
+        code,
+        Code::GetRouteInfoByTopic
+            | Code::GetAllTopicListFromNameServer
+            | Code::GetTopicsByCluster
+            | Code::GetUnitTopicList
+            | Code::GetHasUnitSubTopicList
+            | Code::GetHasUnitSubUnunitTopicList
+            | Code::GetKvConfig
+            | Code::GetKvListByNamespace
+            | Code::GetAllTopicConfig
+            | Code::GetTopicConfig
+            | Code::GetAllSubscriptionGroupConfig
+            | Code::QueryConsumerOffset
+            | Code::GetAllConsumerOffset
+            | Code::QueryCorrectionOffset
+            | Code::SearchOffsetByTimestamp
+            | Code::GetMaxOffset
+            | Code::GetMinOffset
+            | Code::GetEarliestMsgStoreTime
+            | Code::GetConsumerConnectionList
+            | Code::GetProducerConnectionList
+            | Code::GetAllProducerInfo
+            | Code::GetConsumerRunningInfo
+            | Code::InvokeBrokerToGetConsumerStatus
+            | Code::GetTopicStatsInfo
+            | Code::GetConsumeStats
+            | Code::GetBrokerConsumeStats
+            | Code::ViewBrokerStatsData
+            | Code::QueryTopicConsumeByWho
+            | Code::QueryTopicsByConsumer
+            | Code::QuerySubscriptionByConsumer
+            | Code::QueryConsumeTimeSpan
+            | Code::QueryConsumeQueue
+    )
+}
+
 /// What the patterns of a permission must permit. The topics for retries and dead letters belong to
 /// their group.
 pub fn by_patterns(action: Action, resource: Resource<'_>) -> (Action, Resource<'_>) {

@@ -27,6 +27,9 @@ pub fn predeclared() -> Vec<AddressSpec> {
     .into()
 }
 
+/// Follows the cluster's name in that of its topic for replies.
+pub const REPLY_SUFFIX: &str = "_REPLY_TOPIC";
+
 /// Topics that have the names of the cluster and the brokers. They are part of the log, since a
 /// configuration may change.
 pub fn configured_topics<'a>(
@@ -38,7 +41,7 @@ pub fn configured_topics<'a>(
 
     let mut specs = vec![
         reserved(cluster, 16, every),
-        reserved(&format!("{cluster}_REPLY_TOPIC"), 1, some),
+        reserved(&format!("{cluster}{REPLY_SUFFIX}"), 1, some),
     ];
     // Cluster and broker may have the same name; the first address keeps it.
     for broker in brokers {

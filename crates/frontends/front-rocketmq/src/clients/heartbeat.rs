@@ -33,6 +33,15 @@ pub fn heartbeat(
 ) -> Result<(), RequestError> {
     let responder = request.responder;
     let mut heartbeat: HeartbeatData = request.body()?;
+    // ACL 1.0 refuses the whole heartbeat, so that no member gets queues that it may not read.
+    if scope.caller.rights().is_account(scope.cx) {
+        for data in &heartbeat.consumer_data_set {
+            scope.authorize(Action::Read, Resource::Group(&data.group_name))?;
+            for subscription in &data.subscription_data_set {
+                scope.authorize(Action::Read, Resource::Address(&subscription.topic))?;
+            }
+        }
+    }
     let consumed = heartbeat
         .consumer_data_set
         .iter_mut()

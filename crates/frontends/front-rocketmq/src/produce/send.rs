@@ -16,10 +16,10 @@ use formats::language::StoredLanguage;
 use formats::partition::tag_hash;
 use formats::rocketmq::body::body_range;
 use gateway::guard::{Exception, SendPermit};
-use remoting::ResponseCode;
 use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
+use remoting::{RequestCode, ResponseCode};
 
 use super::blocking::{blocked_error, margin_error};
 use super::held::WaitingSend;
@@ -311,7 +311,13 @@ pub fn check_topic(
         let remark = format!("Sending message to topic[{name}] is forbidden.");
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
     }
-    Ok(scope.caller.rights().permit_topic_send(name, scope.cx)?)
+    let rights = scope.caller.rights();
+    Ok(match request.code {
+        RequestCode::SendReplyMessage | RequestCode::SendReplyMessageV2 => {
+            rights.permit_reply(name, &scope.shared.settings.cluster, scope.cx)?
+        }
+        _ => rights.permit_topic_send(name, scope.cx)?,
+    })
 }
 
 /// `named` is the permit for the topic that the request names. A retry may go to the dead letters instead.

@@ -459,7 +459,7 @@ fn an_account_is_enforced_returned_and_changed_in_parts() {
         it.ask(Code::UpdateAndCreateAclConfig, &[&keys, fields].concat())
     };
     for (fields, expected) in [
-        (&[][..], ["", "", ""]),
+        (&[][..], ["i", "i", "i"]),
         (&[("admin", "true")], ["spic", "spic", "spic"]),
         (
             &[("defaultTopicPerm", "SUB"), ("defaultGroupPerm", "SUB")],
@@ -467,17 +467,17 @@ fn an_account_is_enforced_returned_and_changed_in_parts() {
         ),
         (
             &[("topicPerms", "pay=DENY,news=DENY,pay=PUB")],
-            ["s", "pi", ""],
+            ["si", "pi", "i"],
         ),
-        (&[("admin", "true")], ["sc", "pic", "c"]),
+        (&[("admin", "true")], ["sic", "pic", "ic"]),
         (
             &[
                 ("defaultTopicPerm", "DENY"),
                 ("topicPerms", "news=PUB|SUB, pay=PUB"),
             ],
-            ["s", "", "spi"],
+            ["si", "i", "spi"],
         ),
-        (&[("groupPerms", "CG=DENY")], ["s", "", "si"]),
+        (&[("groupPerms", "CG=DENY")], ["si", "i", "si"]),
     ] {
         assert_eq!(set(&mut it, fields).code, 0);
         let found = ["pay", "payroll", "news"].map(|topic| it.can(topic));
@@ -503,6 +503,59 @@ fn an_account_is_enforced_returned_and_changed_in_parts() {
         [0, 210]
     );
     assert!(it.world.topology().user("account").is_none());
+}
+
+#[test]
+fn only_an_account_gets_the_checks_of_acl_1() {
+    let mut it = AclWorld::on(AclWorld::new().world, "account");
+    let account = [
+        ("accessKey", "account"),
+        ("secretKey", SIGNING_SECRET),
+        ("admin", "true"),
+        ("defaultGroupPerm", "SUB"),
+        ("topicPerms", "news=SUB"),
+    ];
+    assert_eq!(it.ask(Code::UpdateAndCreateAclConfig, &account).code, 0);
+    let heartbeat = json!({"clientID": "c", "consumerDataSet": [
+        {"groupName": "CG", "subscriptionDataSet": [{"topic": "pay", "subString": "*"}]}
+    ]});
+    let permitted = |it: &mut AclWorld| {
+        let requests = [
+            ('r', Code::SendReplyMessageV2, "DefaultCluster_REPLY_TOPIC"),
+            ('s', Code::SendMessageV2, "DefaultCluster_REPLY_TOPIC"),
+            ('x', Code::SendReplyMessageV2, "pay"),
+            ('y', Code::SendReplyMessageV2, "Other_REPLY_TOPIC"),
+            ('b', Code::SendBatchMessage, "pay"),
+            ('m', Code::GetMaxOffset, "pay"),
+            ('o', Code::QueryConsumerOffset, "pay"),
+            ('u', Code::UpdateConsumerOffset, "pay"),
+            ('h', Code::HeartBeat, "pay"),
+        ];
+        let permitted = requests.into_iter().filter(|(_, code, topic)| {
+            let mut fields = vec![
+                ("topic", *topic),
+                ("b", topic),
+                ("a", "PG"),
+                ("c", "TBW102"),
+            ];
+            fields.push(("consumerGroup", "CG"));
+            fields
+                .extend(["d", "e", "f", "g", "h", "queueId", "commitOffset"].map(|key| (key, "0")));
+            let body = heartbeat.to_string();
+            it.user
+                .request(&mut it.world, *code, &fields, body.as_bytes())
+                .code
+                != 16
+        });
+        String::from_iter(permitted.map(|(letter, ..)| letter))
+    };
+    it.admin.send(&mut it.world, "pay", 0, "", "x");
+    it.admin.pull(&mut it.world, "pay", 0, "*");
+    assert_eq!(permitted(&mut it), "rmo");
+    let mut user = (**it.world.topology().user("account").unwrap()).clone();
+    declarations::rocketmq::acl_account::end_account(&mut user);
+    it.world.change(TopologyChange::SetUser(user));
+    assert_eq!(permitted(&mut it), "uh");
 }
 
 #[test]

@@ -12,7 +12,10 @@ use broker::topology::{RuledOperation, UserOrigin};
 use declarations::activemq::object::JmsObject;
 use declarations::forbidden::{Forbidden, ForbiddenObject};
 use declarations::resource::Resource;
-use declarations::rocketmq::acl_decision::{by_patterns, decide, denies_topic, operations_of};
+use declarations::rocketmq::acl_account::is_account;
+use declarations::rocketmq::acl_decision::{
+    by_patterns, decide, denies_topic, is_open_to_accounts, operations_of,
+};
 use declarations::rocketmq::topic::{CHECKED_OUT, HALF, SCHEDULE, TRACE as TRACE_TOPIC};
 use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
@@ -71,6 +74,7 @@ struct AccessSummary {
     has_full_access: bool,
     is_refused: bool,
     has_rules: bool,
+    is_account: bool,
     has_topic_permissions: bool,
 }
 
@@ -156,6 +160,20 @@ impl Rights {
     #[inline]
     pub fn is_unrestricted(&self, cx: &Context<'_>) -> bool {
         self.summary(cx).is_unrestricted
+    }
+
+    /// Whether this is a RocketMQ client with an account of ACL 1.0.
+    pub fn is_account(&self, cx: &Context<'_>) -> bool {
+        let summary = self.summary(cx);
+        matches!(self.rules, ProtocolRules::Rocketmq { .. })
+            && summary.is_account
+            && !summary.is_refused
+    }
+
+    /// Whether the current request is one that ACL 1.0 opens to this user.
+    pub(super) fn is_open_request(&self, cx: &Context<'_>) -> bool {
+        matches!(self.rules, ProtocolRules::Rocketmq { request, .. }
+            if self.is_account(cx) && RequestCode::from_wire(request).is_some_and(is_open_to_accounts))
     }
 
     /// Whether the user may operate the server. So may a client without credentials, unless a user was created to
@@ -273,9 +291,19 @@ impl Rights {
         resource: Resource<'_>,
         cx: &Context<'_>,
     ) -> bool {
-        let (Some(user), ProtocolRules::Rocketmq { source, .. }) = (self.user(), &self.rules)
+        let (Some(user), ProtocolRules::Rocketmq { source, request }) = (self.user(), &self.rules)
         else {
             return false;
+        };
+        let is_open = action == Action::Read && self.is_open_request(cx);
+        let operations = if is_open {
+            // An account has no such entry, unless `createAcl` has added one.
+            &[RuledOperation::Inspect][..]
+        } else if *request == RequestCode::UpdateConsumerOffset.to_wire() && self.is_account(cx) {
+            // An admin has `Update` for all names, but ACL 1.0 asks its lists.
+            &[RuledOperation::Consume][..]
+        } else {
+            operations
         };
         let rule = self.summary(cx).has_rules.then(|| {
             let rules = cx.names.access(user.id()).rules();
@@ -283,6 +311,9 @@ impl Rights {
             let source = Some(*source).filter(|it| !it.is_unspecified());
             decide(rules, user.id(), operations, resource, source, cx.names)
         });
+        if is_open && !self.reveals_other_topics(action, resource, cx) {
+            return rule.flatten().is_none_or(|rule| rule.allows);
+        }
         // As in Apache 4, every client may send traces, unless an entry names their topic.
         if (action, resource) == (Action::Write, Resource::Address(TRACE_TOPIC)) {
             let rule = rule.flatten();
@@ -437,6 +468,7 @@ impl Rights {
                     has_full_access,
                     is_refused: matches!(access, NamespaceAccess::Refused),
                     has_rules: !access.rules().is_empty(),
+                    is_account: cx.topology.user(user.id()).is_some_and(|it| is_account(it)),
                     has_topic_permissions: cx.names.has_topic_permissions(user.id()),
                     ..AccessSummary::default()
                 }

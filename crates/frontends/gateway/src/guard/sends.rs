@@ -7,6 +7,7 @@ use declarations::activemq::object::JmsObject;
 use declarations::forbidden::Forbidden;
 use declarations::resource::Resource;
 use declarations::rocketmq::acl_decision::by_patterns;
+use declarations::rocketmq::reserved_topics::REPLY_SUFFIX;
 
 use super::Rights;
 use crate::access::Action;
@@ -127,6 +128,20 @@ impl Rights {
     ) -> Result<SendPermit, Forbidden> {
         self.check(Action::Write, Resource::Address(topic), cx)?;
         Ok(self.send_permit(topic, None, cx))
+    }
+
+    /// For a reply to a request. ACL 1.0 checks no topic for it, so no account lists the topic of `cluster` for
+    /// replies. Any other topic needs its right.
+    pub fn permit_reply(
+        &self,
+        topic: &str,
+        cluster: &str,
+        cx: &Context<'_>,
+    ) -> Result<SendPermit, Forbidden> {
+        if self.is_account(cx) && topic.strip_suffix(REPLY_SUFFIX) == Some(cluster) {
+            return Ok(self.send_permit(topic, None, cx));
+        }
+        self.permit_topic_send(topic, cx)
     }
 
     /// For a message that a consumer gives up. It goes to the topic for the retries or the dead letters of its group.

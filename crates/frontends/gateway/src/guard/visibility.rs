@@ -50,6 +50,7 @@ impl Rights {
                 || user.tags.iter().any(|tag| OBSERVER_TAGS.contains(&&**tag))
                 || self.has_entries()
                 || self.is_unrestricted(cx)
+                || self.is_open_request(cx)
         })
     }
 

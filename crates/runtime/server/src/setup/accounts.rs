@@ -21,7 +21,9 @@ use broker::topology::{
 };
 use config::plain_acl::{FileAccount, PlainAclConfig};
 use config::{ConfigError, ServerConfig, WhiteAddress};
-use declarations::rocketmq::acl_account::{AccountEdit, WrittenRights, set_white_list, white_list};
+use declarations::rocketmq::acl_account::{
+    ACCOUNT_TAG, AccountEdit, WrittenRights, end_account, set_white_list, white_list,
+};
 use declarations::rocketmq::acl_entry::{entry_line, is_general};
 use declarations::rocketmq::acl_subject::AclSubject;
 use serde::{Deserialize, Serialize};
@@ -244,6 +246,7 @@ impl AccountPlan<'_> {
             subject.user.take_if(|user| user.password_hash.is_empty());
             if let Some(user) = &mut subject.user {
                 user.signing_secret = None;
+                end_account(user);
                 WhiteAddress::default().set_in(&mut user.tags);
             }
             self.change(&known, subject)?;
@@ -251,7 +254,8 @@ impl AccountPlan<'_> {
         Ok(())
     }
 
-    /// An entry that the files have added or removed is added or removed. With ACL 1.0, all white lists end.
+    /// An entry that the files have added or removed is added or removed. With ACL 1.0, all white lists end,
+    /// and the remaining accounts get the checks of ACL 2.0.
     fn set_white_lists(&mut self) {
         let (topology, none) = (self.names.topology(), AccountRecord::default());
         let before = self.before.unwrap_or(&none);
@@ -261,10 +265,10 @@ impl AccountPlan<'_> {
             entries.clear();
             // They come first, because one of the other changes may delete the user.
             let cleared = topology.users().filter_map(|user| {
-                WhiteAddress::of_tags(&user.tags)?;
-                let mut user = (**user).clone();
-                WhiteAddress::default().set_in(&mut user.tags);
-                Some((NamespaceId::DEFAULT, TopologyChange::SetUser(user)))
+                let mut ended = (**user).clone();
+                WhiteAddress::default().set_in(&mut ended.tags);
+                end_account(&mut ended);
+                (ended != **user).then_some((NamespaceId::DEFAULT, TopologyChange::SetUser(ended)))
             });
             self.result.changes.splice(..0, cleared);
         }
@@ -376,7 +380,9 @@ fn digest_of(subject: &AclSubject) -> u64 {
         return 0;
     };
     let mut lines = Vec::from_iter(subject.permission.rules.iter().map(entry_line));
-    lines.extend(user.tags.iter().map(ToString::to_string));
+    // The records of 0.6.0 are without that tag.
+    let tags = user.tags.iter().filter(|tag| ***tag != *ACCOUNT_TAG);
+    lines.extend(tags.map(ToString::to_string));
     lines.sort();
     let secret = subject.secret().map_or("", SigningSecret::reveal);
     let state = if user.is_disabled { "disabled" } else { "" };

@@ -97,7 +97,10 @@ impl AccountWorld {
 fn only_the_changed_part_of_an_account_undoes_a_command() {
     let mut it = AccountWorld::new();
     it.start(SHOP);
-    assert_eq!(it.shop(), "first-secret; Custom Topic:orders Pub,Sub Allow");
+    assert_eq!(
+        it.shop(),
+        "first-secret; acl-account; Custom Topic:orders Pub,Sub Allow"
+    );
     it.rotate();
     let news = SHOP.replace(
         "orders=PUB|SUB]",
@@ -106,7 +109,7 @@ fn only_the_changed_part_of_an_account_undoes_a_command() {
     it.start(&news);
     assert_eq!(
         it.shop(),
-        "rotated; white-address:::1;::2; Custom Topic:news Pub,Sub Deny"
+        "rotated; acl-account; white-address:::1;::2; Custom Topic:news Pub,Sub Deny"
     );
     it.start(
         &SHOP
@@ -114,7 +117,10 @@ fn only_the_changed_part_of_an_account_undoes_a_command() {
             .replace("}", ", admin: true}"),
     );
     let rules = "Super * Create,Update,Delete Allow; Custom Topic:orders Pub,Sub Allow";
-    assert_eq!(it.shop(), format!("second-secret; administrator; {rules}"));
+    assert_eq!(
+        it.shop(),
+        format!("second-secret; acl-account; administrator; {rules}")
+    );
     it.rotate();
     it.start("accounts:");
     assert!(it.0.user("the-shop").is_none());
@@ -135,7 +141,7 @@ fn only_a_new_secret_brings_a_deleted_account_back() {
     it.start(&SHOP.replace("first", "second"));
     assert_eq!(
         it.shop(),
-        "second-secret; Custom Topic:orders Pub,Sub Allow"
+        "second-secret; acl-account; Custom Topic:orders Pub,Sub Allow"
     );
 }
 
@@ -164,7 +170,10 @@ fn an_interrupted_change_is_completed() {
         let mut it = AccountWorld::new();
         it.apply(all[..count].to_vec());
         it.start_with(&config);
-        assert_eq!(it.shop(), "first-secret; Custom Topic:orders Pub,Sub Allow");
+        assert_eq!(
+            it.shop(),
+            "first-secret; acl-account; Custom Topic:orders Pub,Sub Allow"
+        );
         assert_eq!(it.white_list(), "10.0.0.1 10.0.0.2");
         let rest = without_files(&it.0, &config).unwrap();
         assert_eq!((rest.user_count(), white_list(&rest).count()), (0, 0));
@@ -190,7 +199,10 @@ fn the_white_list_follows_file_and_commands_and_ends_with_acl_1() {
         );
         it.start(&file);
         assert_eq!(it.white_list(), "10.0.0.1 10.0.0.2");
-        assert!(it.shop().starts_with("rotated; white-address:*;"));
+        assert!(
+            it.shop()
+                .starts_with("rotated; acl-account; white-address:*;")
+        );
     }
 }
 
