@@ -26,6 +26,7 @@ pub use instance::mark_in_image;
 use instance::{BrokerInstance, status};
 use query::QueryTask;
 
+const NOT_RUNNING: &str = "the broker is not running; in ActiveMQ's words: ActiveMQ not running";
 const USUAL_PORT: u16 = 61616;
 const STOCK_PORTS: [(&str, u16); 2] = [("listeners.amqp", 5672), ("listeners.mqtt", 1883)];
 
@@ -34,9 +35,14 @@ const STOCK_PORTS: [(&str, u16); 2] = [("listeners.amqp", 5672), ("listeners.mqt
 /// The folder is ACTIVEMQ_BASE, else that of a link bin/activemq to this program, else the working directory or its
 /// parent, else ACTIVEMQ_HOME. Its data/troika leads to the data, which are in the file's store: brokers with the same
 /// store are master and slave. A conf/troika.toml overrides the XML. If OpenWire's port is not 61616, the system
-/// chooses the ports that the files do not name, so that several brokers run on one machine.
+/// chooses the ports that the files do not name, so that several brokers run on one machine. Words like
+/// -Djetty.host=0.0.0.0 define Java's system properties.
 #[derive(Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    version
+)]
 pub struct ActivemqOptions {
     #[command(subcommand)]
     query: Option<QueryTask>,
@@ -44,6 +50,11 @@ pub struct ActivemqOptions {
     task: Option<ActivemqTask>,
     /// Another activemq.xml or folder; also written xbean:file:PATH
     file: Option<String>,
+    /// For `stop`; a folder has only one broker
+    #[arg(long, hide = true)]
+    all: bool,
+    #[command(flatten)]
+    jmx: query::JmxOptions,
     #[command(flatten)]
     trust: serve::TrustOption,
     #[command(flatten)]
@@ -58,6 +69,8 @@ enum ActivemqTask {
     Console,
     /// Stop it, and return when it has ended
     Stop,
+    /// End it with SIGKILL
+    Kill,
     /// Stop it if it runs, and start it
     Restart,
     /// Say whether it runs; the exit code is 1 if not
@@ -128,21 +141,24 @@ pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
                     "`activemq stop` will not find this broker: {error}"
                 ));
             });
-            serve::serve_configured(valid()?)?;
+            let config = valid()?;
+            let _pid_file = broker.write_pid_file(config);
+            serve::serve_configured(config)?;
         }
         ActivemqTask::Start => start(&broker, valid()?, trust)?,
-        ActivemqTask::Stop => stop(meant()?)?,
+        ActivemqTask::Stop => stop(meant()?, Signal::TERM)?,
+        ActivemqTask::Kill => stop(meant()?, Signal::KILL)?,
         ActivemqTask::Restart => {
             let config = valid()?;
             // A broker that could not start again keeps running.
             UsedSettings::check(config).map_err(|it| it.to_string())?;
-            stop(meant()?)?;
+            stop(meant()?, Signal::TERM)?;
             start(&broker, config, trust)?;
         }
         ActivemqTask::Status => match meant()? {
             Some(process) => report(&broker, process)?,
             None => {
-                say!("the broker is not running");
+                say!("{NOT_RUNNING}");
                 return Ok(ExitCode::FAILURE);
             }
         },
@@ -161,8 +177,10 @@ fn load_in_image(options: &ActivemqOptions) -> Result<Option<ServerConfig>, Stri
     });
     let mut config = local_config::load(None, None, Vec::from_iter(trust))?;
     let in_use = config.image.as_ref().and_then(|it| it.in_use.clone());
-    if let (Some(in_use), None | Some(ActivemqTask::Status | ActivemqTask::Stop)) =
-        (in_use, options.task)
+    if let (
+        Some(in_use),
+        None | Some(ActivemqTask::Status | ActivemqTask::Stop | ActivemqTask::Kill),
+    ) = (in_use, options.task)
     {
         config.data_dir.0 = in_use;
     }
@@ -230,7 +248,7 @@ fn report(broker: &BrokerInstance<'_>, process: u32) -> Result<(), String> {
         }
     }
     // Health checks search for these words.
-    say!("in ActiveMQ's words: ActiveMQ is running");
+    say!("in ActiveMQ's words: ActiveMQ is running (pid '{process}')");
     let unused = store
         .into_iter()
         .flat_map(|(store, data_dir)| store.unused_data(data_dir));
@@ -266,6 +284,9 @@ fn start(
             activemq::data_folder(it, XmlSurroundings::REAL)
         })
         .join("troika.log");
+    // A failed start is explained from the log, so that must be a file.
+    let named = installation::variable("ACTIVEMQ_OUT").filter(|it| !it.starts_with("/dev"));
+    let log = named.unwrap_or(log);
     let words = ["activemq".into(), "console".into()].into_iter();
     let trust = trust.map(|it| format!("--trust={it}").into());
     let forget = config.forgets_settings.then(|| "--forget-settings".into());
@@ -311,14 +332,14 @@ fn start(
     Ok(())
 }
 
-fn stop(process: Option<u32>) -> Result<(), String> {
+fn stop(process: Option<u32>, signal: Signal) -> Result<(), String> {
     let Some(id) = process else {
-        say!("the broker is not running");
+        say!("{NOT_RUNNING}");
         return Ok(());
     };
     let process = i32::try_from(id).ok().and_then(Pid::from_raw);
     let process = process.ok_or("the server has no process id")?;
-    kill_process(process, Signal::TERM)
+    kill_process(process, signal)
         .map_err(|error| format!("process {id} cannot be stopped: {error}"))?;
     rabbitmqctl::wait_for_end(process);
     say!("the broker has stopped");

@@ -229,7 +229,7 @@ fn start(mut words: Vec<OsString>) -> Result<ExitCode, CommandFailure> {
     }
     let words = rabbitmq_server::with_usual_words(words);
     let words = rocketmq::with_usual_words(words);
-    let words = activemq::with_usual_words(words);
+    let words = activemq::with_usual_words(words)?;
     let words = serve::with_implied_command(words);
     let words = cli::with_options_last(words);
     profile_check::check(words.get(1..).unwrap_or_default(), Cli::command)?;

@@ -398,6 +398,7 @@ impl ForeignSettings {
             found.yield_to_own_tls(own);
         }
         found.yield_to_own_bridges(table);
+        found.yield_to_own_cluster(table);
         self.activemq_file = Some(file);
         self.named_store = found.activemq_store.take();
         self.apply(found, table)

@@ -1,7 +1,9 @@
 //! Finds the `activemq.xml` that a call of the script means.
 
 use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use config::foreign::activemq;
 
@@ -9,8 +11,20 @@ const SCRIPT: &str = "activemq";
 /// As many as the kernel follows.
 const LINKS_MAX: usize = 40;
 
-/// Adds the command if the program has its name, and spells `-xQ` as an option.
-pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
+/// The tasks of ActiveMQ's script that this one lacks, each with what to do.
+#[rustfmt::skip]
+const OTHER_TASKS: [(&[&str], &str); 7] = [
+    (&["browse"], "use `troika queue peek QUEUE`"),
+    (&["purge"], "use `troika queue purge QUEUE`"),
+    (&["producer", "consumer"], "it is a client: run it with ActiveMQ's own script, which works with this broker"),
+    (&["encrypt", "decrypt"], "run it with ActiveMQ's own script; Troika reads such values"),
+    (&["create"], "make a folder with a conf/activemq.xml, and name it in ACTIVEMQ_BASE"),
+    (&["backup", "export"], "use `troika backup`"),
+    (&["stop-gracefully"], "wait until `activemq dstat queues` shows no messages, and use `activemq stop`"),
+];
+
+/// Adds the command if the program has its name, and spells `-xQ` and `-?` as options.
+pub fn with_usual_words(mut words: Vec<OsString>) -> Result<Vec<OsString>, String> {
     if words
         .first()
         .is_some_and(|word| Path::new(word).ends_with(SCRIPT))
@@ -18,16 +32,59 @@ pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
         words.splice(..1, ["troika".into(), SCRIPT.into()]);
     }
     if words.get(1).is_some_and(|word| word == SCRIPT) {
+        let task = words.get(2).and_then(|it| it.to_str()).unwrap_or_default();
+        if let Some((_, remedy)) = OTHER_TASKS.iter().find(|(names, _)| names.contains(&task)) {
+            return Err(format!(
+                "Troika does not have ActiveMQ's task {task}; {remedy}"
+            ));
+        }
+        if words.iter().any(is_property) {
+            return Err(run_with_properties());
+        }
         for word in &mut words {
+            if *word == "-?" {
+                *word = "--help".into();
+            }
             if let Some(query) = word.to_str().and_then(|it| it.strip_prefix("-xQ")) {
                 *word = format!("--xQ={query}").into();
             }
         }
     }
-    words
+    Ok(words)
 }
 
-fn variable(name: &str) -> Option<PathBuf> {
+fn is_property(word: &OsString) -> bool {
+    word.as_encoded_bytes().starts_with(b"-D")
+}
+
+/// Becomes the same call with the words `-Dname=value` in a variable. So every reading of the files finds them, also
+/// that of a server in the background. Returns only an error.
+fn run_with_properties() -> String {
+    let mut words = std::env::args_os();
+    let name = words.next().unwrap_or_default();
+    let (properties, others): (Vec<_>, Vec<_>) = words.partition(is_property);
+    let mut value = OsString::new();
+    for word in properties {
+        let ending = if word.as_encoded_bytes().contains(&b'=') {
+            " "
+        } else {
+            "= "
+        };
+        value.push(word);
+        value.push(ending);
+    }
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program)
+            .arg0(name)
+            .args(others)
+            .env(activemq::ARGUMENTS_VARIABLE, value)
+            .exec(),
+        Err(error) => error,
+    };
+    format!("cannot run the task with its properties: {error}")
+}
+
+pub(super) fn variable(name: &str) -> Option<PathBuf> {
     let value = std::env::var_os(name).filter(|it| !it.is_empty());
     value.map(PathBuf::from)
 }
@@ -51,8 +108,15 @@ fn of_program() -> Option<PathBuf> {
 
 /// `named` is the script's argument.
 pub(super) fn find_file(named: Option<&str>) -> Result<PathBuf, String> {
-    let folder = variable("ACTIVEMQ_CONF").or(variable("ACTIVEMQ_BASE"));
+    let folder = ["ACTIVEMQ_CONF", "ACTIVEMQ_CONFIG_DIR", "ACTIVEMQ_BASE"]
+        .into_iter()
+        .find_map(variable);
     let places: Vec<PathBuf> = match (named, folder, of_program()) {
+        (Some(named), ..) if named.starts_with("broker:") || named.starts_with("properties:") => {
+            return Err(
+                "Troika takes no broker from a URI; write its connectors in an activemq.xml".into(),
+            );
+        }
         (Some(named), _, home) => {
             let named = named.strip_prefix("xbean:").unwrap_or(named);
             let named = named.strip_prefix("file:").unwrap_or(named);

@@ -1,7 +1,8 @@
 //! Finds the process of one broker. Master and slave have one data directory, whose control socket is the master's.
 //! So each marks itself, in a folder that is named after its file.
 
-use std::io;
+use std::fs;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -11,9 +12,12 @@ use api::client::{ControlClient, ControlClientError};
 use api::question;
 use config::foreign::activemq::{self, XmlSurroundings};
 use config::{ServerConfig, SharedStore};
+use rustix::process::{Pid, test_kill_process};
 use server::nodes::shared_store::{self, StoreHolder};
+use terminal::say::complain_plainly;
 
 use crate::running::{self, RunningMark};
+use crate::service_user;
 
 /// In ActiveMQ's data folder, which master and slave may share, too.
 const MARKS: &str = "troika.running";
@@ -26,6 +30,16 @@ pub(super) struct BrokerInstance<'a> {
     pub file: Option<&'a Path>,
     /// `None` if the file has a mistake, which must not keep a server from being stopped.
     pub config: Option<&'a ServerConfig>,
+}
+
+/// Removes the file when the broker has stopped.
+pub(super) struct PidFile(PathBuf);
+
+impl Drop for PidFile {
+    fn drop(&mut self) {
+        // The next start replaces one that stays.
+        let _ = fs::remove_file(&self.0);
+    }
 }
 
 /// Lets the script in this container find a slave. Without a mark it finds only a master.
@@ -68,6 +82,33 @@ impl BrokerInstance<'_> {
         let is_shared = |it: &ServerConfig| it.standby || it.foreign.activemq_store.is_some();
         let marks = self.marks().filter(|_| self.config.is_some_and(is_shared));
         marks.map(|folder| RunningMark::set(&folder)).transpose()
+    }
+
+    /// Writes the file from which service managers learn the process. The image has one only if a variable names it.
+    pub fn write_pid_file(&self, config: &ServerConfig) -> Option<PidFile> {
+        let usual = |file| activemq::data_folder(file, XmlSurroundings::REAL).join("activemq.pid");
+        let named = super::installation::variable("ACTIVEMQ_PIDFILE");
+        let path = named.or(self.file.filter(|_| config.image.is_none()).map(usual))?;
+        // It may be that of a master in the same folder, also of ActiveMQ's.
+        let own = std::process::id();
+        let other = fs::read_to_string(&path)
+            .ok()
+            .and_then(|it| it.trim().parse().ok());
+        let other = other
+            .filter(|it: &i32| *it > 0 && it.unsigned_abs() != own)
+            .and_then(Pid::from_raw);
+        if other.is_some_and(|it| test_kill_process(it) != Err(rustix::io::Errno::SRCH)) {
+            return None;
+        }
+        let open = || {
+            fs::create_dir_all(path.parent().unwrap_or(&path))?;
+            fs::File::create(&path)
+        };
+        let written = service_user::open_in(&config.data_dir.0, &path, open)
+            .and_then(|mut it| writeln!(it, "{own}"));
+        let failed = |error| complain_plainly(&format!("cannot write {}: {error}", path.display()));
+        written.map_err(failed).ok()?;
+        Some(PidFile(path))
     }
 
     /// `None` if it does not run.

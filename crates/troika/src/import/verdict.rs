@@ -5,7 +5,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use api::definitions::{DefinitionNote, DefinitionOutcome};
-use config::foreign::reasons::{NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
+use config::foreign::reasons::{EMBEDDED, NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
 use config::foreign::{KeyOutcome, TranslatedSettings};
 
 /// The exit code for files that work with differences, or that were not checked whole.
@@ -32,6 +32,8 @@ pub struct ImportVerdict {
     conditions: Findings,
     /// Without some of that, a server refuses the configuration.
     is_incomplete: bool,
+    /// A server starts, but no client of the original would reach it.
+    is_embedded: bool,
     /// The number of settings whose absence nobody notices.
     trifles: usize,
 }
@@ -70,6 +72,7 @@ impl ImportVerdict {
                     verdict.unchecked.add(subject(), format!("{why}; {NEEDED}"));
                 }
                 KeyOutcome::Omitted(why) => {
+                    verdict.is_embedded |= why == EMBEDDED;
                     verdict
                         .differences
                         .add(subject(), format!("left out: {why}"));
@@ -156,7 +159,7 @@ impl ImportVerdict {
     }
 
     pub fn exit_code(&self) -> ExitCode {
-        if !self.obstacles.is_empty() {
+        if !self.obstacles.is_empty() || self.is_embedded {
             ExitCode::FAILURE
         } else if self.differences.is_empty() && self.unchecked.is_empty() {
             ExitCode::SUCCESS
@@ -184,6 +187,9 @@ impl fmt::Display for ImportVerdict {
                 f,
                 "Verdict: it works as it is, as far as this machine can tell."
             )?,
+            (true, false) if self.is_embedded => {
+                write!(f, "Verdict: it cannot switch as it is:{differences}")?
+            }
             (true, false) => write!(f, "Verdict: it works, with these differences:{differences}")?,
             (false, _) => write!(
                 f,

@@ -25,6 +25,7 @@ pub use virtual_destinations::{
 
 /// In bytes; the limit of the broker for the name of a queue.
 const NAME_MAX: usize = 255;
+pub(crate) const ADVISORY: &str = "ActiveMQ.Advisory.";
 
 section! {
     pub struct ActivemqConfig {
@@ -132,11 +133,15 @@ pub(crate) fn fits_broker_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | ':')
 }
 
+pub(crate) fn has_wildcard(name: &str) -> bool {
+    name.split('.').any(|word| word == "*" || word == ">")
+}
+
 /// Refuses what is not the name of one destination.
 fn check_name(key: &str, name: &str) -> Result<(), ConfigError> {
     check_pattern(key, name)?;
-    let reserved = ["amq.", "ActiveMQ.Advisory."];
-    let problem = if name.split('.').any(|word| word == "*" || word == ">") {
+    let reserved = ["amq.", ADVISORY];
+    let problem = if has_wildcard(name) {
         "has a wildcard"
     } else if reserved.iter().any(|prefix| name.starts_with(prefix)) {
         "is reserved"

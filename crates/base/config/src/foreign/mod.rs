@@ -115,7 +115,14 @@ impl TranslatedSettings {
             return rocketmq::translate(path, None, rocketmq::SettingsAboveConf::default());
         }
         match activemq::find(path) {
-            Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
+            Some(file) => {
+                let mut found = activemq::translate(&file, activemq::XmlSurroundings::REAL)?;
+                // `troika activemq` reads this file, too.
+                let own = regular_file::read_regular(&file.with_file_name("troika.toml"));
+                let own = String::from_utf8(own.unwrap_or_default()).unwrap_or_default();
+                found.yield_to_own_cluster(&own.parse().unwrap_or_default());
+                Ok(found)
+            }
             None => {
                 let around = rabbitmq::ConfSurroundings {
                     is_trial: true,

@@ -14,13 +14,17 @@ use crate::foreign::{TranslatedKey, TranslatedSettings};
 
 const PREFIXES: [&str; 2] = ["ACTIVEMQ_", "ARTEMIS_"];
 /// These are read with the XML, or to find the data.
-const READ_ELSEWHERE: [&str; 7] = [
+const READ_ELSEWHERE: [&str; 11] = [
+    crate::foreign::activemq::ARGUMENTS_VARIABLE,
     "ACTIVEMQ_BASE",
     "ACTIVEMQ_CONF",
+    "ACTIVEMQ_CONFIG_DIR",
     "ACTIVEMQ_DATA",
     "ACTIVEMQ_DATA_DIR",
     "ACTIVEMQ_HOME",
     "ACTIVEMQ_OPTS",
+    "ACTIVEMQ_OUT",
+    "ACTIVEMQ_PIDFILE",
     "ACTIVEMQ_SSL_OPTS",
 ];
 /// It is set if clients need a password.
@@ -62,7 +66,13 @@ pub(super) fn is_variable(name: &str) -> bool {
 
 /// The file that a container has mounted. Paths are below `root`.
 pub(super) fn find_file(environment: &[(String, String)], root: &Path) -> Option<PathBuf> {
-    let named = ["ACTIVEMQ_CONF", "ACTIVEMQ_BASE", "ACTIVEMQ_HOME"].into_iter();
+    let named = [
+        "ACTIVEMQ_CONF",
+        "ACTIVEMQ_CONFIG_DIR",
+        "ACTIVEMQ_BASE",
+        "ACTIVEMQ_HOME",
+    ]
+    .into_iter();
     let named = named.filter_map(|name| super::value(environment, name).map(PathBuf::from));
     let parents = ["opt", "usr/local", ""].map(|parent| root.join(parent));
     let entries = parents

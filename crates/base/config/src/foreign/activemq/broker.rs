@@ -3,10 +3,10 @@
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Count, Flag};
 use super::translator::{XmlTranslator, parts};
-use crate::activemq::fits_broker_name;
+use crate::activemq::{ADVISORY, fits_broker_name, has_wildcard};
 use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
 use crate::foreign::java_options::JMX_PORT;
-use crate::foreign::reasons::NO_VARIABLE;
+use crate::foreign::reasons::{NO_VARIABLE, UNNOTICED};
 
 const BROKER_NAME: &str = "activemq.broker_name";
 const OWN_STORE: &str = "Troika keeps all data in data_dir";
@@ -118,7 +118,21 @@ impl XmlTranslator<'_> {
             };
             destination.take(key);
             if let Some(names) = self.physical_name(destination, key) {
-                self.append(key, parts(&names), destination);
+                let is_advisory =
+                    |name: &&str| destination.name == "topic" && name.starts_with(ADVISORY);
+                let (advisories, names): (Vec<_>, Vec<_>) = parts(&names).partition(is_advisory);
+                let (patterns, names): (Vec<_>, Vec<_>) =
+                    names.into_iter().partition(|it| has_wildcard(it));
+                if !patterns.is_empty() {
+                    let why = format!(
+                        "{UNNOTICED}a name with a wildcard is no destination; the others are created"
+                    );
+                    destination.mark_attributes("physicalName", &Changed(why));
+                } else if names.is_empty() && !advisories.is_empty() {
+                    destination
+                        .ignore("advisory topics need no declaration, and no right to create them");
+                }
+                self.append(key, names, destination);
             }
         }
     }

@@ -12,6 +12,7 @@ use super::ssl_context::{CERTIFICATE, ConnectorTls};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
 use crate::foreign::KeyOutcome::Taken;
+use crate::foreign::reasons::EMBEDDED;
 use crate::listeners::{AMQP_PORT, AMQPS_PORT};
 use crate::{FurtherPort, ListenHost, ListenerName};
 
@@ -135,8 +136,15 @@ impl XmlTranslator<'_> {
             .into_iter()
             .partition(|it| it.attribute("uri").is_some());
         let mut served = Vec::new();
-        for connector in addressed {
+        for connector in &addressed {
             served.extend(self.read_connector(connector, &served));
+        }
+        let is_inner = |connector: &&XmlElement| {
+            let uri = self.placeholders.resolve(connector.written("uri"));
+            uri.is_ok_and(|uri| ConnectorUri::parse(&uri).is_some_and(|it| it.scheme == "vm"))
+        };
+        if bare.is_empty() && addressed.iter().all(is_inner) {
+            addressed.iter().for_each(|it| it.omit(EMBEDDED));
         }
         self.limit_frames(&served);
         self.limit_connections(&served);

@@ -258,7 +258,7 @@ impl XmlTranslator<'_> {
             ));
         }
         match domain {
-            Some(domain) => self.domain_users(domain),
+            Some(domain) => self.domain_users(domain, console.realm.is_none()),
             None => Ok(None),
         }
     }

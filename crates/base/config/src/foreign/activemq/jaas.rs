@@ -18,6 +18,12 @@ use crate::text_file::Charset;
 const PROPERTIES_MODULE: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
 const GUEST_MODULE: &str = "org.apache.activemq.jaas.GuestLoginModule";
 const USERS: &str = "[[users]]";
+const USERS_OPTION: &str = "org.apache.activemq.jaas.properties.user";
+const GROUPS_OPTION: &str = "org.apache.activemq.jaas.properties.group";
+const USERS_FILE: &str = "users.properties";
+const GROUPS_FILE: &str = "groups.properties";
+/// So begins the `login.config` of Troika's image.
+const OF_IMAGE: &str = "// For an activemq.xml that is mounted with its users";
 
 /// An entry of a domain.
 #[derive(Clone)]
@@ -132,21 +138,39 @@ impl XmlTranslator<'_> {
         found.map_err(|why| format!("{}: {why}", path.display()))
     }
 
-    /// The users of the web console in a domain. `None` if all files are missing, and so are as shipped.
-    pub(super) fn domain_users(&self, domain: &str) -> Result<Option<XmlUsers>, String> {
+    /// The users of the web console in a domain. `None` if they are as shipped, because their file is missing.
+    /// `lacks_jetty`: no file of Jetty names the domain.
+    pub(super) fn domain_users(
+        &self,
+        domain: &str,
+        lacks_jetty: bool,
+    ) -> Result<Option<XmlUsers>, String> {
         let (path, conf) = (self.login_config(), &self.folders.conf);
-        if !self.exists(&path) {
-            let [users, groups] =
-                ["users.properties", "groups.properties"].map(|name| conf.join(name));
-            let passwords = self
-                .exists(&users)
-                .then(|| self.read_properties(&users))
-                .transpose()?;
-            let groups = self
-                .exists(&groups)
-                .then(|| self.read_properties(&groups))
-                .transpose()?;
-            let admins = groups
+        let [users, groups] = [USERS_FILE, GROUPS_FILE].map(|name| conf.join(name));
+        // A container gets only the files that were changed. In a whole folder, nobody logs in without that of users.
+        let is_as_shipped = || {
+            let is_of_image = self
+                .read_file(&path)
+                .is_ok_and(|it| it.starts_with(OF_IMAGE.as_bytes()));
+            let is_shipped = |module: &LoginModule| {
+                let files = [USERS_OPTION, GROUPS_OPTION, "baseDir"].map(|it| module.option(it));
+                module.class == PROPERTIES_MODULE
+                    && files == [Some(USERS_FILE), Some(GROUPS_FILE), None]
+            };
+            (is_of_image || lacks_jetty)
+                && path.parent() == Some(conf.as_path())
+                && !self.exists(&users)
+                && self
+                    .login_modules(&path, domain)
+                    .is_ok_and(|all| matches!(&all[..], [it] if is_shipped(it)))
+        };
+        if !self.exists(&path) || is_as_shipped() {
+            let [passwords, groups] = [&users, &groups].map(|it| {
+                self.exists(it)
+                    .then(|| self.read_properties(it))
+                    .transpose()
+            });
+            let admins = groups?
                 .map_or(Some("admin".into()), |mut it| it.remove("admins"))
                 .unwrap_or_default();
             let admins = HashSet::<&str>::from_iter(admins.split(','));
@@ -155,6 +179,8 @@ impl XmlTranslator<'_> {
                 let is_usable = !password.is_empty() && check_clear(&password).is_ok();
                 is_usable.then_some((name, (password, groups)))
             };
+            // The shipped user is nobody without its group.
+            let passwords = passwords?.or_else(|| (!admins.contains("admin")).then(BTreeMap::new));
             return Ok(passwords.map(|all| all.into_iter().filter_map(user).collect()));
         }
         match &self.login_modules(&path, domain)?[..] {
@@ -179,8 +205,8 @@ impl XmlTranslator<'_> {
         let mut files = [String::from("user"), String::from("group")];
         for (option, value) in &module.options {
             match &**option {
-                "org.apache.activemq.jaas.properties.user" => files[0] = value.clone(),
-                "org.apache.activemq.jaas.properties.group" => files[1] = value.clone(),
+                USERS_OPTION => files[0] = value.clone(),
+                GROUPS_OPTION => files[1] = value.clone(),
                 "baseDir" => folder = self.placeholders.resolve(value)?.into(),
                 "debug" | "reload" | "decrypt" | "algorithm" => {}
                 _ => return Err(format!("Troika does not know its option {option}")),

@@ -61,6 +61,8 @@ pub(crate) use store_folders::store_folders;
 pub(crate) use stores::XmlStore;
 use translator::XmlTranslator;
 
+/// It has the words `-Dname=value` of the command line, as in ActiveMQ's script for Windows.
+pub const ARGUMENTS_VARIABLE: &str = "ACTIVEMQ_CMD_LINE_ARGS";
 /// Our setting for a file that lets in clients without credentials.
 const ANONYMOUS: &str = "access.activemq_anonymous";
 
@@ -143,6 +145,18 @@ impl TranslatedSettings {
             change_store(&mut self.keys, &KeyOutcome::Changed(how.into()));
         }
         self
+    }
+
+    /// A cluster gives the failover for which a file has a database or ZooKeeper. `own` are Troika's settings.
+    pub(crate) fn yield_to_own_cluster(&mut self, own: &toml::Table) {
+        for key in self.keys.iter_mut().filter(|_| own.contains_key("cluster")) {
+            if matches!(&key.outcome, KeyOutcome::Refused(why) if why.ends_with(stores::PAIR_REMEDY))
+            {
+                let how = "it is unused, because Troika's [cluster] keeps the messages and chooses the leader; \
+                           messages that ActiveMQ has stored are not read";
+                key.outcome = KeyOutcome::Changed(how.into());
+            }
+        }
     }
 
     /// A file without authentication lets everybody in, unless Troika's own settings say who may log in.

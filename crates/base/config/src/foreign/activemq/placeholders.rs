@@ -54,6 +54,7 @@ impl<'a> Placeholders<'a> {
             "JDK_JAVA_OPTIONS",
             "ACTIVEMQ_OPTS",
             "ACTIVEMQ_SSL_OPTS",
+            super::ARGUMENTS_VARIABLE,
         ];
         let mut of_system = system_properties(&scripts, &variables, surroundings.read, &variable);
         // As in ActiveMQ's script, an assignment there overrides the environment.

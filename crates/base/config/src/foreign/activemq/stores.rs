@@ -35,8 +35,8 @@ const DELETES: [(&str, &str); 2] = [
 ];
 const FILE_LOCKER: &str = "shared-file-locker";
 const UNSHARED: &str = "this broker has data of its own, and is neither master nor slave";
-const PAIR_REMEDY: &str = "for master and slave, give both brokers one <kahaDB directory> on shared \
-                           storage, or list two nodes in cluster.nodes";
+pub(super) const PAIR_REMEDY: &str = "remove it, and for master and slave give both brokers one <kahaDB \
+    directory> on shared storage; or keep it, and list two nodes in cluster.nodes of a troika.toml beside this file";
 
 /// The store that a file names.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,8 +53,8 @@ impl XmlTranslator<'_> {
         let mut stores = broker.inside("persistenceAdapter");
         stores.extend(broker.inside("persistenceFactory"));
         let mut fails_if_locked = false;
-        for part in stores.iter().flat_map(|store| store.descendants()) {
-            fails_if_locked |= self.read_store_part(part);
+        for store in &stores {
+            fails_if_locked |= self.read_store_parts(store);
         }
         let is_in_memory = self.has_flag(broker, "persistent", false)
             || stores
@@ -113,6 +113,24 @@ impl XmlTranslator<'_> {
     }
 
     /// Reads all but the folder. Returns whether a start fails while another broker has the lock.
+    fn read_store_parts(&self, part: &XmlElement) -> bool {
+        let why = match &*part.name {
+            "replicatedLevelDB" => "Troika uses no ZooKeeper",
+            name if DATABASES.contains(&name) => {
+                "Troika keeps no messages in a database, and takes no lock there"
+            }
+            _ => {
+                let fails = self.read_store_part(part);
+                return part
+                    .children
+                    .iter()
+                    .fold(fails, |fails, it| self.read_store_parts(it) | fails);
+            }
+        };
+        part.refuse(&format!("{why}; {PAIR_REMEDY}"));
+        false
+    }
+
     fn read_store_part(&self, part: &XmlElement) -> bool {
         let fails = |name| self.flag(part, name, "whether a second broker waits") == Some(true);
         match &*part.name {
@@ -139,10 +157,6 @@ impl XmlTranslator<'_> {
             "directory" => {
                 part.omit("only the attribute of this name makes master and slave; write that")
             }
-            "replicatedLevelDB" => part.refuse(&format!("Troika uses no ZooKeeper; {PAIR_REMEDY}")),
-            name if DATABASES.contains(&name) => part.refuse(&format!(
-                "Troika keeps no messages in a database, and takes no lock there; {PAIR_REMEDY}"
-            )),
             _ => {}
         }
         false
