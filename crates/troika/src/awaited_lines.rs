@@ -8,6 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
+use api::names::BUILT_IN_PLUGINS;
 use config::{ListenerName, ServerConfig};
 use terminal::output::tell;
 
@@ -17,7 +18,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Does nothing outside the image.
 pub fn announce(config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)]) {
-    let lines = lines(addresses, std::env::var_os(ARTEMIS_VARIABLE).is_some());
+    let is_artemis = std::env::var_os(ARTEMIS_VARIABLE).is_some();
+    let disabled = config.disabled_plugins().unwrap_or_default();
+    let plugins = BUILT_IN_PLUGINS.iter().filter(|it| !disabled.has(it));
+    let lines = lines(addresses, is_artemis, plugins.count());
     let Some(&(first, _)) = lines.first().filter(|_| config.image.is_some()) else {
         return;
     };
@@ -38,7 +42,11 @@ pub fn announce(config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)])
 }
 
 /// Each line with the address that it is about. The line with which a module ends its wait follows those about TLS.
-fn lines(addresses: &[(ListenerName, SocketAddr)], is_artemis: bool) -> Vec<(SocketAddr, String)> {
+fn lines(
+    addresses: &[(ListenerName, SocketAddr)],
+    is_artemis: bool,
+    plugins: usize,
+) -> Vec<(SocketAddr, String)> {
     use ListenerName::{Amqp, Amqps, Openwire, Openwires};
     let find = |wanted: &[ListenerName]| {
         let found = addresses.iter().find(|(name, _)| wanted.contains(name));
@@ -54,6 +62,8 @@ fn lines(addresses: &[(ListenerName, SocketAddr)], is_artemis: bool) -> Vec<(Soc
         lines.push(line(at, "AMQP with TLS", "RabbitMQ", &words));
     }
     if let Some(at) = find(&[Amqp, Amqps]) {
+        let words = format!("completed with {plugins} plugins.");
+        lines.push(line(at, "AMQP", "RabbitMQ", &words));
         lines.push(line(at, "AMQP", "RabbitMQ", "Server startup complete"));
     }
     if let Some(at) = find(&[Openwire, Openwires]) {
@@ -76,17 +86,21 @@ mod tests {
         let at = SocketAddr::from(([0, 0, 0, 0], 5671));
         for (name, is_artemis, expected) in [
             (Nameserver, false, ""),
-            (Amqp, false, "Server startup complete"),
+            (
+                Amqp,
+                false,
+                "completed with 3 plugins., Server startup complete",
+            ),
             (
                 Amqps,
                 false,
-                "started TLS (SSL) listener on [::]:5671, Server startup complete",
+                "started TLS (SSL) listener on [::]:5671, completed with 3 plugins., Server startup complete",
             ),
             (Openwire, false, "Apache ActiveMQ started"),
             (Openwire, true, "HTTP Server started"),
         ] {
             // A listener may have several addresses.
-            let lines = lines(&[(name, at), (name, at)], is_artemis);
+            let lines = lines(&[(name, at), (name, at)], is_artemis, 3);
             assert!(lines.iter().all(|(_, line)| line.starts_with("Troika ")));
             let words = lines.iter().map(|it| it.1.split_once("words: ").unwrap().1);
             assert_eq!(Vec::from_iter(words).join(", "), expected);
