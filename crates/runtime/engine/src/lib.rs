@@ -171,6 +171,7 @@ impl BrokerEngine {
         if let bytes @ 1.. = volatile.fill_slice() {
             self.node.topology().work().charge(cost::bytes(bytes));
         }
+        self.limit_republishing();
     }
 
     fn append(&mut self, entry: ShardEntry) -> Result<(), EngineError> {

@@ -3,7 +3,7 @@
 //! | above | what happens |
 //! |---|---|
 //! | what the disk writes in a short time, or a third of the setting | The heaviest publishers to the log are held. |
-//! | the setting | No client is read. |
+//! | the setting | No client is read. If that much is volatile, the broker republishes nothing either. |
 
 use std::collections::VecDeque;
 
@@ -62,6 +62,12 @@ impl BrokerEngine {
         if self.unsynced.bytes > bytes_max / 2 {
             store.sync_soon();
         }
+    }
+
+    /// The broker's own copies for volatile queues stop at the limit at which clients do. Call it in each step.
+    pub(crate) fn limit_republishing(&mut self) {
+        let is_behind = self.records.volatile.backlog_bytes() > self.unsynced.bytes_max;
+        self.node.await_spill(is_behind);
     }
 
     /// Whether the log is synced up to this entry. If not, it soon will be.

@@ -429,6 +429,13 @@ impl VolatileRecords {
         self.spill.unwritten_bytes()
     }
 
+    /// Bytes beyond the budget: those that wait to be written, or that wait for a late body before that.
+    pub fn backlog_bytes(&self) -> usize {
+        let newest = self.recent.back().map_or(0, |(_, bytes)| *bytes);
+        let overdue = (self.recent_bytes - newest).saturating_sub(self.sizes.recent_bytes_max());
+        overdue + self.unwritten_bytes()
+    }
+
     /// The size of the last large record, if that still waits to be written.
     pub fn large_unwritten_bytes(&self) -> usize {
         self.last_large.map_or(0, |message| {

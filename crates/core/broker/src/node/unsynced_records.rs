@@ -25,6 +25,7 @@ pub struct UnsyncedRecords {
     republished_bytes: usize,
     republished_bytes_max: usize,
     awaits_space: bool,
+    awaits_spill: bool,
 }
 
 impl Default for UnsyncedRecords {
@@ -35,6 +36,7 @@ impl Default for UnsyncedRecords {
             republished_bytes: 0,
             republished_bytes_max: REPUBLISHED_BYTES_MAX,
             awaits_space: false,
+            awaits_spill: false,
         }
     }
 }
@@ -84,8 +86,16 @@ impl Node {
             std::mem::replace(awaits_space, is_paused) && !is_paused;
     }
 
+    /// While this is set, the broker publishes nothing itself, because too many volatile records wait for the disk.
+    pub fn await_spill(&mut self, is_awaited: bool) {
+        let awaits_spill = &mut self.shards[ShardId::LOG].unsynced.awaits_spill;
+        self.pending_removals.needs_step |=
+            std::mem::replace(awaits_spill, is_awaited) && !is_awaited;
+    }
+
     pub(super) fn is_republishing_paused(&self) -> bool {
-        self.disk_full && self.shards[ShardId::LOG].unsynced.awaits_space
+        let unsynced = &self.shards[ShardId::LOG].unsynced;
+        unsynced.awaits_spill || self.disk_full && unsynced.awaits_space
     }
 
     /// Whether another removed or due message may be published in this step.
