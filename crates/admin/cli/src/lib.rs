@@ -210,9 +210,14 @@ impl ServerOptions {
         if let Some(profile) = self.profile() {
             return self.remote_server(&profile)?.call(request);
         }
-        let data_dir = self.data_dir()?;
         let mut rows = Vec::new();
-        let client = ControlClient::connect(&data_dir);
+        let mut client = ControlClient::connect(&self.data_dir()?);
+        if matches!(client, Err(ControlClientError::NotRunning { .. }))
+            && (self.data_dir.is_none() && self.config.is_none())
+            && let Some(started) = crate::local_config::beside_idle_package()
+        {
+            client = ControlClient::connect(&started);
+        }
         let mut client = client.map_err(|error| self.failure(error))?;
         let result = client.call(request, &mut |row| rows.push(row))?;
         Ok((rows, result))

@@ -89,17 +89,31 @@ pub fn running_brokers() -> Vec<(u16, PathBuf)> {
     running
 }
 
+/// The file of the packages, unless the working directory has a server of its own.
+fn installed_config() -> Option<&'static Path> {
+    let is_here = ["troika.toml", "troika-data"]
+        .iter()
+        .any(|name| Path::new(name).exists());
+    Some(Path::new(INSTALLED_CONFIG)).filter(|it| !is_here && it.exists())
+}
+
+/// The data directory of a running server that this user has started, if only a package's settings name another one.
+pub(crate) fn beside_idle_package() -> Option<PathBuf> {
+    installed_config().filter(|_| std::env::var_os("TROIKA__DATA_DIR").is_none())?;
+    let broker = broker_at(server_config(None).ok()?.listeners.remoting);
+    let node = rabbitmq_node().ok().map(|it| it.data_dir());
+    let mut started = [broker].into_iter().chain(node);
+    let running = started.find(|it| ControlClient::finds_server(it));
+    running.or_else(crate::running_demo::demo_node)
+}
+
 /// With `node`, as `troika rabbitmq-server` reads it.
 pub fn load(
     node: Option<RabbitmqNode>,
     file: Option<&Path>,
     flags: Vec<ConfigOverride>,
 ) -> Result<ServerConfig, String> {
-    let is_here = ["troika.toml", "troika-data"]
-        .iter()
-        .any(|name| Path::new(name).exists());
-    let installed = Path::new(INSTALLED_CONFIG);
-    let file = file.or_else(|| (!is_here && installed.exists()).then_some(installed));
+    let file = file.or(installed_config());
     ServerConfig::load_as(node, file, environment(), flags).map_err(|error| match &error {
         ConfigError::Unreadable { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
             format!("{error}; only root and the user of the server can query it")
