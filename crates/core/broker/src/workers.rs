@@ -23,7 +23,7 @@ use crate::id::{ConsumerId, Index, Position, QueueId, ReactorId, Token};
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum WorkerCommand {
-    /// The id must be free. Answered when this is durable.
+    /// The id must be free, or [kept](WorkerCommand::Keep). Answered when this is durable.
     Register {
         token: Token,
         worker: ReactorId,
@@ -31,6 +31,8 @@ pub enum WorkerCommand {
     },
     /// Its sessions end once this is durable, so that no later lead takes them back. Not answered.
     End(ReactorId),
+    /// Like `End`, but its id and its notes stay until it registers again, an `End` follows, or the lead ends.
+    Keep(ReactorId),
     /// The worker is at another site, so no confirm may wait for its receipts. Not answered.
     Distant(ReactorId),
     /// Restores deliveries of the session. One that is settled, or that another session has, is skipped.

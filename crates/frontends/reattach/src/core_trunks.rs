@@ -17,7 +17,7 @@ use broker::hand_off::{HandOffCommand, HandOffEvent, RepeatedHandOff};
 use broker::id::{Index, QueueId, ReactorId, SessionId, Token};
 use broker::node::Node;
 use broker::record::Record;
-use broker::workers::{PublishNumbers, Unstored, WorkerCommand};
+use broker::workers::{PublishNotes, PublishNumbers, Unstored, WorkerCommand};
 use gateway::served::output_of;
 
 use crate::clients::{ClientOrder, ClientReport};
@@ -65,6 +65,8 @@ struct Trunk {
     damage: Option<Undecodable>,
     /// It was asked to repeat hand-offs, and has not sent the last.
     owes_hand_offs: bool,
+    /// The notes of the ended registration of a late worker. Its tables are ignored.
+    former_notes: Option<PublishNotes>,
     /// Only for a worker of another member.
     feed: Option<TopologyFeed>,
 }
@@ -85,6 +87,8 @@ pub struct CoreTrunks {
     /// T.
     timeout: Duration,
     began: Duration,
+    /// Until then, a late worker may register again.
+    end_of_absence: Duration,
     step: Step,
     stage: LeadStage,
     trunks: BTreeMap<TrunkId, Trunk>,
@@ -92,6 +96,8 @@ pub struct CoreTrunks {
     last_taken: TrunkId,
     /// The workers that have not greeted this lead, with their members.
     awaited: BTreeMap<ReactorId, u64>,
+    /// The workers that were ended because they had not, with their members.
+    late: BTreeMap<ReactorId, u64>,
     /// Their ids are taken, and not in the node's table yet.
     registering: BTreeSet<ReactorId>,
     /// While they are restored, the next one is the last.
@@ -141,13 +147,20 @@ fn repeated(number: u64, publish: PortableCommand<'_>) -> Result<RepeatedHandOff
 
 impl CoreTrunks {
     /// For a lead that [admits](Node::admit_workers) workers, before its first client. `session` belongs to no worker,
-    /// and `timeout` is T.
-    pub fn new(node: &Node, session: SessionId, timeout: Duration, now: Duration) -> CoreTrunks {
+    /// `timeout` is T, and the publishers of a late worker can come back for `absence`.
+    pub fn new(
+        node: &Node,
+        session: SessionId,
+        (timeout, absence): (Duration, Duration),
+        now: Duration,
+    ) -> CoreTrunks {
         let living = node.workers().iter().filter(|(_, it)| !it.is_ended);
         CoreTrunks {
             session,
             timeout,
             began: now,
+            end_of_absence: now + absence,
+            late: BTreeMap::new(),
             step: Step {
                 lead: node.applied(),
                 number: 0,
@@ -266,8 +279,17 @@ impl CoreTrunks {
 
     /// The lead does not wait for the workers of a member that is gone or silent.
     pub fn lose_member(&mut self, member: u64) {
-        let lost = self.awaited.extract_if(.., |_, it| *it == member);
-        (self.commands).extend(lost.map(|(worker, _)| WorkerCommand::End(worker)));
+        for (worker, _) in self.awaited.extract_if(.., |_, it| *it == member) {
+            self.late.insert(worker, member);
+            self.commands.push(WorkerCommand::Keep(worker));
+        }
+    }
+
+    /// Frees the ids of the late workers of these members.
+    fn forget_late(&mut self, is_meant: impl Fn(u64) -> bool) {
+        for (worker, _) in self.late.extract_if(.., |_, it| is_meant(*it)) {
+            self.commands.push(WorkerCommand::End(worker));
+        }
     }
 
     fn end_trunk(&mut self, id: TrunkId) {
@@ -324,7 +346,8 @@ impl CoreTrunks {
     pub fn deadline(&self) -> Option<Duration> {
         let feeds = self.trunks.values().filter_map(|it| it.feed.as_ref());
         let leases = feeds.filter_map(TopologyFeed::deadline);
-        leases.chain(self.end_of_stage()).min()
+        let absence = (!self.late.is_empty()).then_some(self.end_of_absence);
+        leases.chain(self.end_of_stage()).chain(absence).min()
     }
 
     fn end_of_stage(&self) -> Option<Duration> {
@@ -346,6 +369,9 @@ impl CoreTrunks {
 
     /// The trunks take turns, with one frame each.
     pub fn next_batch(&mut self, node: &Node, now: Duration) -> Option<CommandBatch> {
+        if now >= self.end_of_absence {
+            self.forget_late(|_| true);
+        }
         while self.commands.is_empty()
             && let Some((id, frame)) = self.next_frame(node.applied())
         {
@@ -382,8 +408,9 @@ impl CoreTrunks {
 
     fn gather(&mut self, now: Duration) {
         if now >= self.end_of_greetings() {
-            let late = std::mem::take(&mut self.awaited).into_keys();
-            self.commands.extend(late.map(WorkerCommand::End));
+            for member in self.awaited_members() {
+                self.lose_member(member);
+            }
         }
         if now >= self.end_of_reattaching() {
             let late = (self.trunks.iter()).filter(|(_, it)| it.stage == TrunkStage::Reattaching);
@@ -452,6 +479,8 @@ impl CoreTrunks {
                 _,
             ) => self.greet(id, member, registration, node),
             (ToCore::Hello { .. }, New, _) => return Err(Undecodable("version of the trunk")),
+            (ToCore::Sessions { .. } | ToCore::HandOffs(_), ..) if trunk.former_notes.is_some() => {
+            }
             (
                 ToCore::Sessions {
                     consumers,
@@ -501,7 +530,10 @@ impl CoreTrunks {
                 let member = trunk.member;
                 for report in reports {
                     match &report {
-                        ClientReport::Restarted => self.lose_member(member),
+                        ClientReport::Restarted => {
+                            self.lose_member(member);
+                            self.forget_late(|it| it == member);
+                        }
                         ClientReport::Known(entry, _) => require_own(entry.session, worker)?,
                         _ => {}
                     }
@@ -532,11 +564,20 @@ impl CoreTrunks {
     }
 
     fn greet(&mut self, id: TrunkId, member: u64, known: Option<Registration>, node: &Node) {
+        let mut former_notes = None;
         let admitted = match known {
             Some(Registration { worker, since }) => {
                 let is_same = node.workers().get(&worker).map(|it| it.since) == Some(since);
                 let is_awaited = is_same && self.awaited.remove(&worker).is_some();
-                is_awaited.then_some((worker, TrunkStage::Reattaching))
+                let notes = node.final_notes(worker).filter(|_| is_same);
+                former_notes = notes
+                    .filter(|_| self.late.remove(&worker).is_some())
+                    .cloned();
+                if former_notes.is_some() {
+                    Some((worker, TrunkStage::Registering))
+                } else {
+                    is_awaited.then_some((worker, TrunkStage::Reattaching))
+                }
             }
             None => ReactorId::of_workers()
                 .find(|it| !node.workers().contains_key(it) && !self.registering.contains(it))
@@ -550,7 +591,8 @@ impl CoreTrunks {
         let notes = node.workers().get(&worker).map(|it| &it.notes.unstored);
         let noted = (notes.into_iter().flatten()).filter(|it| it.1 == Unstored::HandedOff);
         let numbers = Vec::from_iter(noted.map(|it| it.0));
-        if !numbers.is_empty() {
+        trunk.former_notes = former_notes;
+        if !numbers.is_empty() && stage == TrunkStage::Reattaching {
             trunk.owes_hand_offs = true;
             trunk.send(Index(0), CoreNews::Repeat(numbers));
         }
@@ -603,7 +645,7 @@ impl CoreTrunks {
                         worker,
                         since: known.since,
                     },
-                    notes: known.notes.clone(),
+                    notes: trunk.former_notes.as_ref().unwrap_or(&known.notes).clone(),
                 };
                 trunk.send(changed, open);
             }

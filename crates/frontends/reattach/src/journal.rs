@@ -436,6 +436,23 @@ impl Journal {
         doubted
     }
 
+    /// The worker has a new registration, to which no acknowledgement or hand-off of the former may be repeated. Adds
+    /// the publishers of hand-offs to `doubted`. Those sessions and the worker's `own` keep only their ends, and
+    /// their publishes for the log.
+    pub fn give_up(&mut self, doubted: &mut BTreeSet<SessionId>, own: Option<SessionId>) {
+        let handing = self.unsent.iter().filter(|it| it.may_be_handed_off);
+        doubted.extend(handing.map(|it| it.session));
+        self.unsent.retain(|it| {
+            let is_kept = !doubted.contains(&it.session) && Some(it.session) != own
+                || it.number.is_some() && !it.may_be_handed_off
+                || matches!(it.command, PortableCommand::Other(Command::End { .. }));
+            if !is_kept {
+                self.bytes -= bytes_of(&it.command);
+            }
+            is_kept
+        });
+    }
+
     /// Without the publishes.
     fn unsent_commands(&self) -> impl Iterator<Item = &Command> {
         self.unsent.iter().filter_map(|entry| match &entry.command {

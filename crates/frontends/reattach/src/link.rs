@@ -374,9 +374,16 @@ impl WorkerLink {
                     notes,
                 },
                 LinkPhase::Greeted,
-            ) if self.registration.is_none_or(|it| it == registration) => {
-                if self.registration.replace(registration).is_none() {
-                    (self.notices).push_back(LinkNotice::Registered(registration.worker));
+            ) if self
+                .registration
+                .is_none_or(|it| it.worker == registration.worker) =>
+            {
+                match self.registration.replace(registration) {
+                    None => self
+                        .notices
+                        .push_back(LinkNotice::Registered(registration.worker)),
+                    Some(former) if former != registration => self.keep_only_publishers(),
+                    Some(_) => {}
                 }
                 self.phase = LinkPhase::Open;
                 let topology = &self.topology.copy.topology;
@@ -430,6 +437,17 @@ impl WorkerLink {
             _ => return Err(Undecodable("order of frames")),
         }
         Ok(())
+    }
+
+    /// The lead has ended this worker for being late, and has registered it again. Its consumers, deliveries and
+    /// exclusive queues are gone, so only the sessions that had none have missed nothing.
+    fn keep_only_publishers(&mut self) {
+        let mut doubted = self.sessions.take_receivers();
+        self.journal.give_up(&mut doubted, self.own_session());
+        self.hand_offs = HandOffStore::default();
+        self.is_barrier_sent = false;
+        self.notices
+            .extend(doubted.into_iter().map(LinkNotice::InDoubt));
     }
 
     fn pass_events(

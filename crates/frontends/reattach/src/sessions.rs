@@ -4,10 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::{Command, ConsumerOptions, Credit, StreamStart};
+use broker::declaration_series::SeriesStep;
 use broker::event::Delivery;
 use broker::id::{ConsumerId, Durability, Position, QueueId, SessionId};
 use broker::map::IdMap;
 use broker::message_group::InMessageGroup;
+use broker::topology::TopologyChange;
 use broker::workers::HeldDeliveries;
 
 use crate::frame::{KnownConsumer, Step, ToCore};
@@ -24,6 +26,7 @@ struct SessionState {
     /// An acknowledged one stays until that is committed.
     held: BTreeMap<(QueueId, Position), Holder>,
     is_ending: bool,
+    has_declared_exclusive: bool,
 }
 
 struct ConsumerState {
@@ -114,8 +117,30 @@ impl SessionTable {
                 outcome,
             } if outcome.requeues() => self.forget(session, *queue, positions.as_slice()),
             Command::End { .. } => self.0.entry(session).or_default().is_ending = true,
+            Command::Change { change, .. } => self.declared(session, change),
+            Command::DeclareSeries { steps, .. } => {
+                for step in steps {
+                    if let SeriesStep::Change(change) = step {
+                        self.declared(session, change);
+                    }
+                }
+            }
             _ => {}
         }
+    }
+
+    fn declared(&mut self, session: SessionId, change: &TopologyChange) {
+        if matches!(change, TopologyChange::DeclareQueue(spec) if spec.owner.is_some()) {
+            self.0.entry(session).or_default().has_declared_exclusive = true;
+        }
+    }
+
+    /// Takes out the sessions that have a consumer or a delivery, or may have an exclusive queue.
+    pub fn take_receivers(&mut self) -> BTreeSet<SessionId> {
+        let receivers = self.0.extract_if(|_, it| {
+            it.has_declared_exclusive || !it.consumers.is_empty() || !it.held.is_empty()
+        });
+        receivers.map(|(session, _)| session).collect()
     }
 
     /// `start` is given for a stream.

@@ -11,7 +11,7 @@ use crate::hand_off::DeadHandOff;
 use crate::id::{ConsumerId, Index, QueueId, ReactorId, SessionId, ShardId, Token};
 use crate::shard_state::{HandOffFact, WorkerFact};
 use crate::topology::TopologyChange;
-use crate::workers::{RegisteredWorker, WorkerCommand};
+use crate::workers::{PublishNotes, RegisteredWorker, WorkerCommand};
 
 /// One slice looks at this many queues that may be abandoned.
 const CHECKED_MAX: usize = 8;
@@ -22,6 +22,8 @@ pub(super) struct WorkerProgress {
     pub ending: BTreeSet<ReactorId>,
     /// See [`WorkerCommand::Distant`].
     pub distant: BTreeSet<ReactorId>,
+    /// See [`WorkerCommand::Keep`].
+    kept: BTreeSet<ReactorId>,
     pub hand_offs: HandOffProgress,
     pub receivers: Receivers,
     /// By the serial numbers of their removals.
@@ -48,6 +50,12 @@ impl Node {
     /// As of the last applied entry.
     pub fn workers(&self) -> &BTreeMap<ReactorId, RegisteredWorker> {
         &self.shards[ShardId::LOG].state.workers.registered
+    }
+
+    /// The notes of a [kept](WorkerCommand::Keep) worker, once its end is durable and its sessions are gone.
+    pub fn final_notes(&self, worker: ReactorId) -> Option<&PublishNotes> {
+        let is_over = self.workers.kept.contains(&worker) && !self.workers.ending.contains(&worker);
+        Some(&self.workers().get(&worker).filter(|_| is_over)?.notes)
     }
 
     /// Whether front ends still see what the workers of an earlier lead may have left.
@@ -95,11 +103,19 @@ impl Node {
                 worker,
                 member,
             } => {
+                if self.workers.kept.remove(&worker) {
+                    context.fact(ShardId::LOG, WorkerFact::Removed(worker).into());
+                }
                 let fact = WorkerFact::Registered { worker, member };
                 context.fact(ShardId::LOG, fact.into());
                 context.answer_when_applied(session, token, Ok(CommandAnswer::Done));
             }
+            WorkerCommand::Keep(worker) => {
+                self.execute_for_worker(session, WorkerCommand::End(worker), context);
+                self.workers.kept.insert(worker);
+            }
             WorkerCommand::End(worker) => {
+                self.workers.kept.remove(&worker);
                 if self.workers.ending.insert(worker) {
                     context.fact(ShardId::LOG, WorkerFact::Ended(worker).into());
                 }
@@ -185,7 +201,9 @@ impl Node {
                 self.workers.ending.remove(worker);
                 self.workers.distant.remove(worker);
                 self.end_hand_offs_of(*worker, context.effects);
-                context.fact(ShardId::LOG, WorkerFact::Removed(*worker).into());
+                if !self.workers.kept.contains(worker) {
+                    context.fact(ShardId::LOG, WorkerFact::Removed(*worker).into());
+                }
             }
             WorkerJob::Resume { .. } if !self.workers.ending.is_empty() => return Some(job),
             WorkerJob::Resume { answer, unchecked } => {

@@ -33,7 +33,7 @@ fn a_trunk_that_breaks_the_rules_is_ended() {
         (ToCore::Drained.encode(), Some("order of frames")),
         (vec![99], Some("ToCore")),
     ];
-    let mut trunks = CoreTrunks::new(&node, SessionId(1), T, Duration::ZERO);
+    let mut trunks = CoreTrunks::new(&node, SessionId(1), (T, T), Duration::ZERO);
     for (id, (frame, damage)) in (0..).zip(cases) {
         trunks.receive(id, frame);
         while trunks.next_batch(&node, Duration::ZERO).is_some() {}

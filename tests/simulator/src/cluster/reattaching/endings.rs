@@ -97,6 +97,41 @@ fn a_short_absence_of_a_follower_closes_nobody() {
 }
 
 #[test]
+fn a_leader_that_is_replaced_while_paused_keeps_only_its_publishers() {
+    for threads in [0, 2] {
+        let played = ServedScenario::new(ALL_DATA, 0, None).and_then(|mut it| {
+            it.members.iter_mut().for_each(|it| it.threads = threads);
+            it.play_steadily(|it, leader, _| {
+                let mut clients = Vec::new();
+                for role in [
+                    ClientRole::Publisher { has_confirms: true },
+                    ClientRole::Consumer { queue: WORK },
+                    ClientRole::Subscriber(Subscription::Exclusive),
+                ] {
+                    let client = it.connect_to(leader, role).expect("it is steady");
+                    it.run_until("a client", |it| it.clients[client].unfinished())?;
+                    clients.push(client);
+                }
+                it.run_for(T)?;
+                it.may_close_any = true;
+                for _ in 0..3 {
+                    it.clients[clients[0]].publish_confirmed(WORK, &mut it.judge, &mut it.rng);
+                    it.tick()?;
+                }
+                it.cluster.machines[leader].paused_until = it.cluster.time + ABSENCE - 2 * T;
+                it.run_for(ABSENCE)?;
+                it.clients[clients[0]].publish_confirmed(WORK, &mut it.judge, &mut it.rng);
+                it.calm()?;
+                let open = clients.iter().map(|at| it.clients[*at].is_connected());
+                assert_eq!(Vec::from_iter(open), [true, false, false]);
+                Ok(())
+            })
+        });
+        played.unwrap_or_else(|failure| panic!("{threads} threads: {failure}"));
+    }
+}
+
+#[test]
 fn a_trunk_goes_on_over_a_new_link_if_its_own_is_silent() {
     in_all_shapes(|it, leader| {
         let follower = (leader + 1) % MEMBERS;

@@ -34,8 +34,9 @@ pub(crate) trait Gathering: TableOwner {
         relays.differing.clear();
         let (engine, table) = self.engine_and_table();
         let node = engine.node();
+        let times = (timeouts.election, timeouts.absence);
         let mut core = (node.admits_workers())
-            .then(|| CoreTrunks::new(node, OWN_SESSION, timeouts.election, since_boot()));
+            .then(|| CoreTrunks::new(node, OWN_SESSION, times, since_boot()));
         let admits = core.is_some() && !node.topology().has_rules();
         if let Some(core) = core.as_mut().filter(|_| !admits) {
             tracing::info!(
