@@ -264,7 +264,7 @@ impl AmqpMachine {
         let properties = PropertiesRef::trusted(finished.properties());
         // The method was decoded once on arrival, so this cannot fail. If it did, the peer would
         // get an error.
-        match Method::decode(finished.method()) {
+        match finished.decode() {
             Ok(method) => {
                 let body = finished.body();
                 AmqpEvent::Content(Content {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::connection::{Advance, AmqpMachine, method_event};
 use crate::error::AmqpMalformed;
+use crate::escaped::EscapedMethod;
 use crate::event::{
     AmqpEvent, BODY_RESERVE_MAX, BODY_SIZE_MAX, COLLECTED_OCTETS_MAX, Content, MessageTooLarge,
 };
@@ -57,6 +58,8 @@ pub(crate) struct ContentAssembly<O = Vec<u8>> {
     properties_end: usize,
     body_start: usize,
     body_size: u64,
+    /// Only finished content has it.
+    escaped: Option<Box<EscapedMethod>>,
 }
 
 impl ContentAssembly {
@@ -68,6 +71,7 @@ impl ContentAssembly {
             properties_end: method_end,
             body_start: method_end,
             body_size: 0,
+            escaped: None,
         }
     }
 
@@ -89,6 +93,7 @@ impl ContentAssembly {
 
     fn finish(self) -> ContentAssembly<Arc<Vec<u8>>> {
         ContentAssembly {
+            escaped: EscapedMethod::of(self.method()),
             octets: Arc::new(self.octets),
             method_end: self.method_end,
             properties_end: self.properties_end,
@@ -103,7 +108,14 @@ impl<O: Borrow<Vec<u8>>> ContentAssembly<O> {
         leading_ids(self.method())
     }
 
-    pub(crate) fn method(&self) -> &[u8] {
+    pub(crate) fn decode(&self) -> Result<Method<'_>, AmqpMalformed> {
+        match &self.escaped {
+            Some(escaped) => escaped.decode(),
+            None => Method::decode(self.method()),
+        }
+    }
+
+    fn method(&self) -> &[u8] {
         self.octets
             .borrow()
             .get(..self.method_end)
@@ -162,6 +174,9 @@ impl AmqpMachine {
         let channel = frame.channel;
         let method = match Method::decode(frame.payload) {
             Ok(method) => method,
+            Err(_) if EscapedMethod::of(frame.payload).is_some_and(|it| it.decode().is_ok()) => {
+                return self.begin_assembly(frame, consumed);
+            }
             Err(cause) => return self.bad_method(frame, consumed, cause),
         };
         if !method.carries_content() {

@@ -4,6 +4,7 @@
 //! always one frame, whatever its size.
 
 use crate::error::Violation;
+use crate::escaped::{encode_as_sent, sent_key};
 use crate::field::{patch_u32, write_short};
 use crate::frame::{ChannelNumber, FRAME_END, FRAME_OVERHEAD, FrameKind, FrameMax, ProtocolHeader};
 use crate::method::{CLASS_BASIC, DeliveryTag, Method};
@@ -51,7 +52,9 @@ pub fn content_head(
     properties: &[u8],
     body_bytes: usize,
 ) {
-    frame(out, FrameKind::Method, channel, |out| method.encode(out));
+    frame(out, FrameKind::Method, channel, |out| {
+        encode_as_sent(method, out)
+    });
     content_header(out, channel, properties, body_bytes);
 }
 
@@ -80,7 +83,7 @@ pub fn encode_deliver(
         out.extend_from_slice(&delivery_tag.0.to_be_bytes());
         out.push(u8::from(redelivered));
         write_short(out, exchange);
-        write_short(out, routing_key);
+        write_short(out, &sent_key(routing_key));
     });
     content_header(out, channel, properties, body_bytes);
 }

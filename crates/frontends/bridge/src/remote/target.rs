@@ -209,10 +209,9 @@ impl Target for AmqpTarget {
         let (routed, envelope) = (self.channel.route.of(record), &record.envelope);
         // The default exchange would also route by the keys in `CC`.
         let is_plain = routed == (envelope.address, envelope.key) && envelope.copy_keys.is_empty();
+        let fits = |key: &str| amqp::sent_key(key.as_bytes()).len() <= SHORT_STRING_MAX;
         let (exchange, routing_key) = match &self.channel.own_exchange {
-            Some(own) if !is_plain && envelope.key.len() <= SHORT_STRING_MAX => {
-                (&**own, envelope.key)
-            }
+            Some(own) if !is_plain && fits(envelope.key) => (&**own, envelope.key),
             Some(_) | None => routed,
         };
         let publish = Method::BasicPublish {
@@ -230,9 +229,7 @@ impl Target for AmqpTarget {
                     || formats::peer_record::is_carrier(amqp::PropertiesRef::trusted(properties))
             };
             let may_cut = || !exchange.is_empty() && has_key();
-            if exchange.len() > SHORT_STRING_MAX
-                || (routing_key.len() > SHORT_STRING_MAX && !may_cut())
-            {
+            if exchange.len() > SHORT_STRING_MAX || (!fits(routing_key) && !may_cut()) {
                 cx.limit_met(Limit::NAME);
                 cx.refuse(
                     number,

@@ -360,7 +360,7 @@ fn text(text: &str) -> AmqpValueRef<'_> {
 fn death_table(death: &Death<'_>, expiration: Option<&[u8]>) -> EncodedTable {
     let mut keys = EncodedArray::default();
     for key in &death.keys {
-        keys.push(text(key));
+        keys.push(AmqpValueRef::LongString(&amqp::sent_key(key.as_bytes())));
     }
     let mut table = BorrowedTable::new();
     table.set("count", AmqpValueRef::I64(death.count as i64));
