@@ -310,12 +310,20 @@ fn client_verifier(config: &TlsConfig, path: &Path) -> Result<Arc<ClientVerifier
     // An empty file is refused: without a list, all certificates would be accepted.
     let lists = lists_path.map(|path| pem::read(path, "revocation list"));
     let lists = lists.transpose().map_err(&in_lists)?.unwrap_or_default();
-    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
-    let builder = builder.with_crls(lists.clone());
-    let webpki = match config.require_client_certificate {
-        true => builder.build(),
-        false => builder.allow_unauthenticated().build(),
-    };
+    let roots = Arc::new(roots);
+    let webpki = revocation::with_unique_names(&lists)
+        .into_iter()
+        .map(|lists| {
+            let builder =
+                WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
+            let builder = builder.with_crls(lists);
+            if config.require_client_certificate {
+                builder.build()
+            } else {
+                builder.allow_unauthenticated().build()
+            }
+        });
+    let webpki: Result<Vec<_>, _> = webpki.collect();
     let webpki = webpki.map_err(|error| {
         in_lists(format!(
             "{error}. A list must be of version 2, which `openssl ca -gencrl` writes if its configuration \

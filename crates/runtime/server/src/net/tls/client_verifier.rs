@@ -1,7 +1,7 @@
 //! Decides which client certificates are accepted: webpki does, with three additions.
 //!
-//! - webpki looks only at the first revocation list of an authority. Here a certificate is refused if
-//!   any list has it.
+//! - webpki looks only at the first revocation list with the name of an authority. Here several
+//!   authorities may have one name, and a certificate is refused if any list of its own has it.
 //! - webpki refuses certificates of X.509 version 1, which OpenSSL before 3.2 makes by default and
 //!   RabbitMQ accepts. They have no extensions, so signature, validity and revocation are all that can
 //!   be checked.
@@ -31,7 +31,8 @@ use super::revocation::RevocationLists;
 
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    webpki: Arc<dyn ClientCertVerifier>,
+    /// One for each set of lists with unique names, and at least one.
+    webpki: Vec<Arc<dyn ClientCertVerifier>>,
     authorities: Vec<TbsCertificate>,
     pub lists: Arc<RevocationLists>,
     depth_max: Option<usize>,
@@ -40,7 +41,7 @@ pub(super) struct ClientVerifier {
 impl ClientVerifier {
     /// Fails if a list cannot be read.
     pub fn new(
-        webpki: Arc<dyn ClientCertVerifier>,
+        webpki: Vec<Arc<dyn ClientCertVerifier>>,
         authorities: &[CertificateDer<'_>],
         lists: &[CertificateRevocationListDer<'static>],
         depth_max: Option<usize>,
@@ -112,7 +113,7 @@ impl ClientVerifier {
                 && is_signed_by(der, authority)
         };
         match self.authorities.iter().any(has_signed) {
-            true => self.lists.check(der, true),
+            true => self.lists.check(der, &[], true),
             false => Err(CertificateError::UnknownIssuer),
         }
     }
@@ -183,15 +184,15 @@ fn is_signed<'a>(
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.webpki.client_auth_mandatory()
+        self.webpki[0].client_auth_mandatory()
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.webpki.root_hint_subjects()
+        self.webpki[0].root_hint_subjects()
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.webpki[0].supported_verify_schemes()
     }
 
     fn verify_client_cert(
@@ -205,9 +206,15 @@ impl ClientCertVerifier for ClientVerifier {
             self.verify_version_1(own, &certificate, now)?;
             return Ok(ClientCertVerified::assertion());
         }
-        let verified = self.webpki.verify_client_cert(own, intermediates, now)?;
+        // The list of another authority with the same name has a bad signature, or one of another algorithm.
+        let mut answers = self
+            .webpki
+            .iter()
+            .map(|it| it.verify_client_cert(own, intermediates, now));
+        let first = answers.next().expect("there is a verifier");
+        let verified = first.or_else(|error| answers.find_map(Result::ok).ok_or(error))?;
         for certificate in intermediates.iter().chain([own]) {
-            self.lists.check(certificate, false)?;
+            self.lists.check(certificate, intermediates, false)?;
         }
         Ok(verified)
     }

@@ -12,7 +12,7 @@
 //!   or an expired certificate refuses only new connections.
 //! - A handshake that overlaps a reload is compared with the new lists when it ends.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -47,9 +47,9 @@ struct RevocationList {
 
 #[derive(Debug)]
 enum ListSignature {
-    Right,
-    Wrong,
-    /// Only clients have the certificate of its authority.
+    /// With the trusted authority that has signed it.
+    Right(Box<TbsCertificate>),
+    /// Only clients have the certificate of its authority, or it is forged.
     Unchecked(CertificateRevocationListDer<'static>),
 }
 
@@ -64,11 +64,11 @@ impl RevocationLists {
             let named = authorities.iter().filter(|it| it.subject == list.issuer);
             let signature = if named.clone().next().is_none() {
                 ListSignature::Unchecked(der.clone())
-            } else if named.clone().any(|it| is_signed_by(der, it)) {
-                ListSignature::Right
+            } else if let Some(signer) = named.clone().find(|it| is_signed_by(der, it)) {
+                ListSignature::Right(Box::new(signer.clone()))
             } else {
                 read.forged_issuer = Some(distinguished_name(&list.issuer));
-                ListSignature::Wrong
+                ListSignature::Unchecked(der.clone())
             };
             let entries = list.revoked_certificates.into_iter().flatten();
             let serials = entries.map(|entry| entry.serial_number.as_bytes().to_vec());
@@ -80,16 +80,27 @@ impl RevocationLists {
     }
 
     /// For a handshake. Like webpki, refuses a certificate whose authority has no list, if others have one.
-    pub fn check(&self, der: &[u8], needs_list: bool) -> Result<(), CertificateError> {
+    pub fn check(
+        &self,
+        der: &[u8],
+        sent: &[CertificateDer<'_>],
+        needs_list: bool,
+    ) -> Result<(), CertificateError> {
         if self.lists.is_empty() {
             return Ok(());
         }
         let certificate = logins::der::decode::<Certificate>(der).map_err(unreadable)?;
         let certificate = &certificate.tbs_certificate;
-        match self.of_issuer(certificate) {
-            [] if needs_list => Err(CertificateError::UnknownRevocationStatus),
-            lists if lists.iter().any(|it| it.has(certificate)) => Err(CertificateError::Revoked),
-            _ => Ok(()),
+        let lists = self.of_issuer(certificate);
+        if lists
+            .iter()
+            .any(|it| it.has(certificate) && it.is_of_signer(der, sent))
+        {
+            Err(CertificateError::Revoked)
+        } else if needs_list && !lists.iter().any(|it| it.is_of_signer(der, sent)) {
+            Err(CertificateError::UnknownRevocationStatus)
+        } else {
+            Ok(())
         }
     }
 
@@ -100,24 +111,50 @@ impl RevocationLists {
 
     /// The subject of a certificate in the chain that its authority has revoked.
     fn revoked_in(&self, chain: &[CertificateDer<'_>]) -> Option<String> {
-        let chain = chain
-            .iter()
-            .flat_map(|der| logins::der::decode::<Certificate>(der));
-        let chain = Vec::from_iter(chain.map(|it| it.tbs_certificate));
-        let is_genuine = |list: &RevocationList| match &list.signature {
-            ListSignature::Right => true,
-            ListSignature::Wrong => false,
-            ListSignature::Unchecked(der) => chain.iter().skip(1).any(|it| is_signed_by(der, it)),
-        };
-        let revoked = chain.iter().find(|certificate| {
-            let mut lists = self.of_issuer(certificate).iter();
-            lists.any(|list| list.has(certificate) && is_genuine(list))
-        });
-        revoked.map(|it| distinguished_name(&it.subject))
+        chain.iter().find_map(|der| {
+            let certificate = logins::der::decode::<Certificate>(der)
+                .ok()?
+                .tbs_certificate;
+            let mut lists = self.of_issuer(&certificate).iter();
+            let is_revoked =
+                lists.any(|it| it.has(&certificate) && it.is_of_signer(der, &chain[1..]));
+            is_revoked.then(|| distinguished_name(&certificate.subject))
+        })
     }
 }
 
+/// Deals the lists into sets that have one list for each name: the first of that name, then the second, and so on.
+/// There is at least one set.
+pub(super) fn with_unique_names(
+    lists: &[CertificateRevocationListDer<'static>],
+) -> Vec<Vec<CertificateRevocationListDer<'static>>> {
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for der in lists {
+        let list = logins::der::decode::<CertificateList>(der).ok();
+        let name = list.and_then(|it| it.tbs_cert_list.issuer.to_der().ok());
+        by_name.entry(name).or_default().push(der);
+    }
+    let count = by_name.values().map(Vec::len).max().unwrap_or(1);
+    let set = |at: usize| Vec::from_iter(by_name.values().map(|it| it[at % it.len()].clone()));
+    (0..count).map(set).collect()
+}
+
 impl RevocationList {
+    /// Whether one key has signed this list and the certificate. Authorities of one name may use the same serial
+    /// numbers. `sent` are the intermediates of the client.
+    fn is_of_signer(&self, certificate: &[u8], sent: &[CertificateDer<'_>]) -> bool {
+        match &self.signature {
+            ListSignature::Right(signer) => is_signed_by(certificate, signer),
+            ListSignature::Unchecked(list) => {
+                let sent = sent
+                    .iter()
+                    .flat_map(|der| logins::der::decode::<Certificate>(der));
+                sent.map(|it| it.tbs_certificate)
+                    .any(|it| is_signed_by(certificate, &it) && is_signed_by(list, &it))
+            }
+        }
+    }
+
     fn has(&self, certificate: &TbsCertificate) -> bool {
         self.serials.contains(certificate.serial_number.as_bytes())
     }

@@ -186,6 +186,48 @@ fn revoked_certificates_are_refused() {
 
 /// The expected names are those of RabbitMQ 4.3.6, except for `UID`, `2.5.4.9` and the IP address.
 #[test]
+fn two_authorities_of_one_name_have_their_own_lists() {
+    let dirs = [new_certificates(), new_certificates()];
+    for dir in &dirs {
+        let authority = find_authority(dir.path()).unwrap().unwrap();
+        authority
+            .add_clients(&["good".into(), "gone".into()])
+            .unwrap();
+        authority.revoke(&["gone".into()]).unwrap();
+    }
+    let joined = |name: &str| {
+        let texts = dirs
+            .each_ref()
+            .map(|it| fs::read(it.path().join(name)).unwrap());
+        let path = dirs[0].path().join(format!("both-{name}"));
+        fs::write(&path, texts.concat()).unwrap();
+        path
+    };
+    let admitted = |lists| {
+        let config = TlsConfig {
+            client_revocations: Some(lists),
+            ..TlsConfig::default()
+        };
+        let verifier = client_verifier(&config, &joined("ca.pem")).unwrap();
+        [
+            (0, "good.pem"),
+            (1, "good.pem"),
+            (0, "gone.pem"),
+            (1, "gone.pem"),
+        ]
+        .map(|(at, name)| {
+            let own = CertificateDer::from_pem_file(dirs[at].path().join(name)).unwrap();
+            verifier
+                .verify_client_cert(&own, &[], UnixTime::now())
+                .is_ok()
+        })
+    };
+    assert_eq!(admitted(joined("revoked.pem")), [true, true, false, false]);
+    let only_first = dirs[0].path().join("revoked.pem");
+    assert_eq!(admitted(only_first), [true, false, false, false]);
+}
+
+#[test]
 fn certificates_name_users_as_in_rabbitmq() {
     let certificate = CertificateDer::from_pem_slice(NAMED).unwrap();
     let name = |from, kind, index| {
