@@ -101,7 +101,8 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), Stri
                 file.display()
             )
         };
-        return fs::write(&file, line).map_err(wrong);
+        let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
+        return folder.and_then(|()| fs::write(&file, line)).map_err(wrong);
     }
     // Outside the image, the usual folder belongs to an installed RabbitMQ.
     let usual = config.image.as_ref().map(|_| MNESIA_BASE.into());
