@@ -11,6 +11,7 @@ use remoting::{RequestCode, Version};
 use tempfile::TempDir;
 
 use crate::activemq_safeguards::answered_with;
+use crate::machine::{may_mount, shell_with_own_mounts};
 use crate::server::{OperatorServer, refusal};
 use crate::waiting::{accepts, try_dial, until};
 
@@ -174,6 +175,20 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
     home.write("troika.toml", "");
     let (code, topics) = home.run("troika topic list --json");
     assert!(code == 0 && topics.contains("\"T\""), "{topics}");
+    if may_mount("mq_scripts::a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down") {
+        // The settings of an idle package hide no broker, unless they are named.
+        let script = r#"set -e; rm troika.toml; mount -t tmpfs none /etc; mkdir /etc/troika
+            echo "data_dir = '$HOME/package'" > /etc/troika/troika.toml
+            ./troika topic list --json | grep '"T"'
+            ! ./troika topic list --config /etc/troika/troika.toml"#;
+        let mut shell = shell_with_own_mounts();
+        shell
+            .arg(script)
+            .current_dir(&home.0)
+            .env("HOME", home.0.path());
+        let output = shell.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
 
     assert_eq!(
         ScriptHome::new().run("mqshutdown broker"),

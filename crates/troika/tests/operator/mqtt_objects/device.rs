@@ -63,8 +63,18 @@ impl MqttDevice {
     }
 
     pub fn subscribe(&mut self, filter: &str, qos: Qos) {
+        self.begin_subscription(filter, qos);
+        self.await_subscription();
+    }
+
+    pub fn begin_subscription(&mut self, filter: &str, qos: Qos) {
         let filters = [(filter, MqttSubscriptionOptions::new(qos))];
         (self.client.subscribe(&filters, MqttProperties::EMPTY)).unwrap();
+        let output = std::mem::take(self.client.output());
+        self.stream.write_all(&output).unwrap();
+    }
+
+    pub fn await_subscription(&mut self) {
         self.expect(|packet| assert!(matches!(packet, MqttPacket::SubAck(_)), "{packet:?}"));
     }
 

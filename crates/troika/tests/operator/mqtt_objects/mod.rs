@@ -5,10 +5,12 @@ pub mod device;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use mqtt::Qos;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::access::{add_user, password};
@@ -29,6 +31,36 @@ fn serve(dir: &Path) -> (OperatorServer, SocketAddr) {
 fn column(rows: &Value, name: &str) -> Value {
     let rows = rows.as_array().unwrap().iter();
     rows.map(|row| row[name].clone()).collect()
+}
+
+#[test]
+fn a_retained_message_for_many_devices_raises_no_alarm() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let settings = format!("limits.memory_bytes = 100_000_000\n{WITH_MQTT}");
+    fs::write(dir.join("troika.toml"), settings).unwrap();
+    let (server, _) = start(dir);
+    let firmware = "x".repeat(1 << 20);
+    fs::write(dir.join("firmware"), &firmware).unwrap();
+    let mut send = Command::new(env!("CARGO_BIN_EXE_troika"));
+    send.args("send mqtt://firmware --retain --data-dir data".split(' '));
+    send.stdin(fs::File::open(dir.join("firmware")).unwrap());
+    let sent = send.current_dir(dir).output().unwrap();
+    assert!(sent.status.success(), "{sent:?}");
+
+    let devices = (0..150).map(|it| MqttDevice::with_will(dir, &format!("d{it}"), "gone"));
+    let mut devices = Vec::from_iter(devices);
+    // So they subscribe together on any machine.
+    server.process.signal(Signal::STOP);
+    for device in &mut devices {
+        device.begin_subscription("firmware", Qos::AtMostOnce);
+    }
+    server.process.signal(Signal::CONT);
+    for device in &mut devices {
+        device.await_subscription();
+        assert!(device.message().ends_with(&firmware));
+    }
+    assert!(!server.log().contains("memory alarm"), "{}", server.log());
 }
 
 #[test]
