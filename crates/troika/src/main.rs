@@ -154,7 +154,7 @@ enum Verb {
     /// Run a command of RabbitMQ's tool: `troika rabbitmqctl list_queues`
     #[command(disable_help_flag = true)]
     Rabbitmqctl(ToolArguments),
-    /// Declare and list objects over HTTP, as version 1 of RabbitMQ's tool does
+    /// Declare and list objects over HTTP, as both versions of RabbitMQ's tool do
     #[command(disable_help_flag = true)]
     Rabbitmqadmin(ToolArguments),
     /// Run a health check of RabbitMQ's tool

@@ -31,7 +31,7 @@ const WITHOUT_SERVER: [&str; 14] = [
 /// The options with which a command names its server itself. They outrank the variable.
 fn naming_options(command: &str) -> &'static [&'static str] {
     match command {
-        "rabbitmqadmin" => &["--host", "-H", "--node", "-N"],
+        "rabbitmqadmin" => &["--host", "-H", "--base-uri", "-U", "--node", "-N"],
         "mqadmin" => &["--namesrvAddr", "-n"],
         "bench" => &["--host"],
         "backup" | "restore" | "cluster" => &["--data-dir", "--config"],

@@ -207,7 +207,10 @@ pub fn http_agent(ca: Option<&Path>) -> Result<Agent, CommandFailure> {
     agent_with(ca, None)
 }
 
-fn agent_with(ca: Option<&Path>, identity: Option<ClientCert>) -> Result<Agent, CommandFailure> {
+pub(crate) fn tls_config(
+    ca: Option<&Path>,
+    identity: Option<ClientCert>,
+) -> Result<TlsConfig, CommandFailure> {
     let trusted = match ca {
         Some(file) => RootCerts::Specific(Arc::new(certificates(file)?)),
         None => match system_authorities() {
@@ -220,13 +223,16 @@ fn agent_with(ca: Option<&Path>, identity: Option<ClientCert>) -> Result<Agent, 
             }
         },
     };
-    let tls = TlsConfig::builder()
+    Ok(TlsConfig::builder()
         .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))
         .root_certs(trusted)
         .client_cert(identity)
-        .build();
+        .build())
+}
+
+fn agent_with(ca: Option<&Path>, identity: Option<ClientCert>) -> Result<Agent, CommandFailure> {
     let config = Agent::config_builder()
-        .tls_config(tls)
+        .tls_config(tls_config(ca, identity)?)
         .http_status_as_error(false)
         // A redirect would be no API.
         .max_redirects(0)

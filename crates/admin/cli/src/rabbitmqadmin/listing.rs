@@ -43,13 +43,13 @@ pub(super) fn print(answer: &str, columns: &[&str], options: &AdminOptions) -> R
             text.lines().for_each(|it| say!("{}", printable_json(it)));
         }
         "table" | "tsv" | "bash" if rows.is_empty() => {
-            if !options.is_quiet {
+            if !options.is_on("quiet") {
                 say!("No items");
             }
         }
         "table" => say!("{}", table(&columns, &rows)),
         "tsv" => {
-            if !options.is_quiet {
+            if !options.is_on("quiet") {
                 say!("{}", columns.join("\t"));
             }
             rows.iter().for_each(|row| say!("{}", row.join("\t")));
@@ -61,6 +61,29 @@ pub(super) fn print(answer: &str, columns: &[&str], options: &AdminOptions) -> R
         other => return Err(format!("Troika's rabbitmqadmin has no format {other:?}")),
     }
     Ok(())
+}
+
+/// A list of version 2. Each column has a label and a field.
+pub(super) fn print_labelled(items: &[Value], columns: &[(&str, &str)], options: &AdminOptions) {
+    let shown = |item: &Value, field: &str| match item[field].as_bool() {
+        Some(truth) => truth.to_string(),
+        None => cell(item, field),
+    };
+    let row = |item: &Value| Vec::from_iter(columns.iter().map(|it| shown(item, it.1)));
+    let rows = Vec::from_iter(items.iter().map(row));
+    let labels = Vec::from_iter(columns.iter().map(|it| it.0));
+    if options.is_on("non_interactive") {
+        rows.iter().for_each(|row| say!("{}", row.join("\t")));
+    } else if options
+        .value("table_style")
+        .is_some_and(|it| it == "borderless")
+        || rows.is_empty()
+    {
+        say!("{}", labels.join("\t"));
+        rows.iter().for_each(|row| say!("{}", row.join("\t")));
+    } else {
+        say!("{}", table(&labels, &rows));
+    }
 }
 
 fn all_columns(items: &[Value]) -> Vec<&str> {

@@ -1,23 +1,26 @@
-//! `troika rabbitmqadmin`: version 1 of RabbitMQ's tool for the HTTP API, as Testcontainers and start scripts use it.
+//! `troika rabbitmqadmin`: both versions of RabbitMQ's tool for the HTTP API, as start scripts use them.
 //!
 //! - [`options`]: the command line and the configuration file.
-//! - [`requests`]: the HTTP request of each command.
+//! - [`requests`]: the HTTP request of each command of version 1.
+//! - [`commands_2`] and [`version_2`]: the same for version 2.
 //! - [`listing`]: the formats of lists.
 //!
 //! Like the original, it logs in at the management port, so the user's permissions apply. Its exit code is 1 after
 //! any error.
 //!
-//! Caveats: it has no TLS, and refuses the syntax of version 2.
+//! Caveats: it shows no client certificate. A line that is valid in both versions, such as `list queues`, prints as in
+//! version 1, unless it is non-interactive.
 
+mod commands_2;
 mod listing;
 mod options;
 mod requests;
+mod version_2;
 
 use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use api::definitions::{
     DefinitionNote, DefinitionOutcome, export_shortfall, lines_of, noticed_shortfall,
@@ -30,12 +33,13 @@ use terminal::say::{complain_plainly, say};
 use ureq::Agent;
 use ureq::http::Request;
 
-use crate::remote::basic_authorization;
+use crate::remote::{basic_authorization, tls_config};
 use options::AdminOptions;
 use requests::AdminRequest;
 
 pub const NAME: &str = "rabbitmqadmin";
-const ANSWER_MAX: Duration = Duration::from_secs(120);
+/// Begins the error for a missing object.
+const NOT_FOUND: &str = "Not found";
 
 /// Whether the binary was called by the tool's name, through a link.
 pub fn is_program(program: &OsStr) -> bool {
@@ -54,14 +58,24 @@ pub fn run(words: &[String]) -> ExitCode {
 }
 
 fn execute(options: &AdminOptions) -> Result<(), String> {
+    if let Some(command) = options.command_2 {
+        return version_2::execute(command, options);
+    }
     let words = Vec::from_iter(options.words.iter().map(String::as_str));
     let tell = |text: &str| {
-        if !options.is_quiet {
+        if !options.is_on("quiet") {
             say!("{text}");
         }
     };
     match words[..] {
-        ["help", ..] => say!("{}\n\n{}", options::USAGE, requests::usage()),
+        ["help", ..] => {
+            let (first, second) = (requests::usage(), commands_2::usage());
+            say!(
+                "{}\n\nVersion 2:{second}\n\nVersion 1:\n{first}",
+                options::USAGE
+            );
+        }
+        ["show", "endpoint"] => say!("Using endpoint: {}/api", options.origin()),
         ["list", kind, ref columns @ ..] | ["show", kind @ "overview", ref columns @ ..] => {
             if kind == "users" {
                 private_file::restrict_output();
@@ -74,7 +88,7 @@ fn execute(options: &AdminOptions) -> Result<(), String> {
             private_file::write(Path::new(file), &text)
                 .map_err(|error| format!("{file}: {error}"))?;
             let document = serde_json::from_str(&text).unwrap_or_default();
-            if let Some(text) = export_shortfall(&document).filter(|_| !options.is_partial) {
+            if let Some(text) = export_shortfall(&document).filter(|_| !options.is_on("partial")) {
                 return Err(text);
             }
             let host = options.host();
@@ -124,7 +138,7 @@ fn check_import(answer: &str, options: &AdminOptions) -> Result<(), String> {
         complain_plainly(&format!("Warning: {line}"));
     }
     noticed_shortfall(&notes)
-        .filter(|_| !options.is_partial)
+        .filter(|_| !options.is_on("partial"))
         .map_or(Ok(()), Err)
 }
 
@@ -145,15 +159,20 @@ fn publish(pairs: &[&str], options: &AdminOptions) -> Result<AdminRequest, Strin
 
 /// Returns the body of a successful answer.
 fn call(options: &AdminOptions, request: &AdminRequest) -> Result<String, String> {
-    let agent = Agent::config_builder()
+    let (origin, path) = (options.origin(), &request.path);
+    let mut agent = Agent::config_builder();
+    if origin.starts_with("https:") {
+        let authorities = options.value("ca_certificate_bundle_path").map(Path::new);
+        agent = agent.tls_config(tls_config(authorities, None).map_err(|it| it.text)?);
+    }
+    let agent = agent
         .http_status_as_error(false)
         .max_redirects(0)
         // The original ignores the variables for a proxy, which Docker may set in every container.
         .proxy(None)
-        .timeout_global(Some(ANSWER_MAX))
+        .timeout_global(Some(options.timeout()?))
         .build()
         .new_agent();
-    let (origin, path) = (options.origin(), &request.path);
     let (user, password) = options.login();
     let head = Request::builder()
         .method(request.method)
@@ -177,7 +196,7 @@ fn call(options: &AdminOptions, request: &AdminRequest) -> Result<String, String
     let answer: Value = serde_json::from_str(&text).unwrap_or_default();
     Err(match (status, answer["reason"].as_str()) {
         (401, _) => format!("Access refused: /api{path}"),
-        (404, _) => format!("Not found: /api{path}"),
+        (404, _) => format!("{NOT_FOUND}: /api{path}"),
         (_, Some(reason)) => reason.to_owned(),
         (_, None) => match answer.get("reason") {
             Some(reason) => format!("Received response {status} for path /api{path}: {reason}"),

@@ -1,64 +1,119 @@
-//! The options of `rabbitmqadmin`, from its command line and its configuration file.
+//! The options of `rabbitmqadmin`, from its command line, its variables and its configuration file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::commands_2::{self, Command2, CommandOption};
+use super::requests;
 
 pub(super) const USAGE: &str = "\
 Usage: rabbitmqadmin [OPTIONS] COMMAND
 
   -H, --host HOST          [default: localhost]
   -P, --port PORT          [default: 15672]
+  -U, --base-uri URL       in place of both
+      --use-tls            [default port: 15671]
+      --tls-ca-cert-file FILE
+      --timeout SECONDS    [default: 120]
       --path-prefix PATH   precedes /api
   -V, --vhost NAME         [default: all for lists, else /]
   -u, --username NAME      [default: guest]
   -p, --password TEXT      [default: guest]
-  -f, --format FORMAT      table, tsv, bash, raw_json or pretty_json [default: table]
+  -f, --format FORMAT      table, tsv, bash, raw_json or pretty_json, in version 1 [default: table]
+      --table-style STYLE  borderless, in version 2; any other has a frame
+      --non-interactive    print lists of version 2, without frame and labels
   -c, --config FILE        [default: ~/.rabbitmqadmin.conf]
   -N, --node SECTION       of that file [default: default]
   -q, --quiet              print only results
       --partial            accept an import that RabbitMQ would do otherwise, or an export without secret keys";
 
-/// The options with a value: the short form, the long form, and the key in the file.
-const VALUED: [(&str, &str, &str); 9] = [
-    ("-H", "--host", "hostname"),
-    ("-P", "--port", "port"),
-    ("", "--path-prefix", "path_prefix"),
-    ("-V", "--vhost", "vhost"),
-    ("-u", "--username", "username"),
-    ("-p", "--password", "password"),
-    ("-f", "--format", "format"),
-    ("-c", "--config", "config"),
-    ("-N", "--node", "node"),
+/// The spellings of an option, its key in the file, and the end of its variable.
+#[rustfmt::skip]
+const OPTIONS: [(&str, &str, &str); 18] = [
+    ("-H --host --hostname", "hostname", "TARGET_HOST"),
+    ("-P --port", "port", "TARGET_PORT"),
+    ("-U --base-uri", "base_uri", "BASE_URI"),
+    ("--path-prefix", "path_prefix", "API_PATH_PREFIX"),
+    ("-V --vhost", "vhost", "TARGET_VHOST"),
+    ("-u --username", "username", "USERNAME"),
+    ("-p --password", "password", "PASSWORD"),
+    ("-f --format", "format", ""),
+    ("-c --config", "config", "CONFIG_FILE_PATH"),
+    ("-N --node", "node", "NODE_ALIAS"),
+    ("--tls-ca-cert-file", "ca_certificate_bundle_path", ""),
+    ("--timeout", "timeout", "TIMEOUT"),
+    ("--table-style", "table_style", "TABLE_STYLE"),
+    ("--use-tls", "tls", "USE_TLS"),
+    ("-q --quiet", "quiet", "QUIET_MODE"),
+    ("--non-interactive", "non_interactive", "NON_INTERACTIVE_MODE"),
+    ("--partial", "partial", ""),
+    ("", DECLARE_VHOST, ""),
 ];
-/// Only the file has this key.
+/// The keys of the options without a value.
+const SWITCHES: [&str; 4] = ["tls", "quiet", "non_interactive", "partial"];
+const VARIABLE_PREFIX: &str = "RABBITMQADMIN_";
 const DECLARE_VHOST: &str = "declare_vhost";
 
 #[derive(Default)]
 pub(super) struct AdminOptions {
     values: BTreeMap<&'static str, String>,
-    pub is_quiet: bool,
-    pub is_partial: bool,
-    /// The command with its arguments.
+    /// The command. In version 1, its arguments follow.
     pub words: Vec<String>,
+    /// `None` in version 1.
+    pub command_2: Option<&'static Command2>,
+    /// The options of that command, by name.
+    pub arguments: BTreeMap<&'static str, String>,
 }
 
 impl AdminOptions {
-    /// Options may stand anywhere, and override the file.
-    pub fn parse(words: &[String]) -> Result<AdminOptions, String> {
+    /// Options may stand anywhere, but those that `find` knows for a command belong to it once it is named.
+    fn of_line(
+        words: &[String],
+        find: fn(&[String]) -> Option<&'static Command2>,
+    ) -> Result<AdminOptions, String> {
         let mut options = AdminOptions::default();
         let mut rest = words.iter();
         while let Some(word) = rest.next() {
-            match word.as_str() {
-                "-q" | "--quiet" => options.is_quiet = true,
-                "--partial" => options.is_partial = true,
-                "-h" | "--help" => options.words.insert(0, "help".into()),
-                _ if word.starts_with('-') => {
-                    let (key, attached) = valued_option(word)?;
-                    let value = attached.or_else(|| rest.next().map(String::as_str));
-                    let value = value.ok_or_else(|| format!("{word} needs a value"))?;
-                    options.values.insert(key, value.to_owned());
-                }
-                _ => options.words.push(word.clone()),
+            if word == "-h" || word == "--help" {
+                options.words.insert(0, "help".into());
+                continue;
+            } else if !word.starts_with('-') {
+                options.words.push(word.clone());
+                continue;
+            }
+            let (name, attached) = split_option(word);
+            let mut own = find(&options.words)
+                .into_iter()
+                .flat_map(CommandOption::all_of);
+            let common = OPTIONS
+                .iter()
+                .find(|it| it.0.split(' ').any(|it| it == name));
+            let (values, key, is_switch) = match (own.find(|it| it.is_written(name)), common) {
+                (Some(own), _) => (&mut options.arguments, own.name(), own.is_switch),
+                (None, Some(it)) => (&mut options.values, it.1, SWITCHES.contains(&it.1)),
+                (None, None) => return Err(unknown_option(&options.words, name)),
+            };
+            let value = match (is_switch, attached) {
+                (true, None) => Some("true"),
+                (true, Some(_)) => return Err(format!("{name} takes no value")),
+                (false, _) => attached.or_else(|| rest.next().map(String::as_str)),
+            };
+            let value = value.ok_or_else(|| format!("{word} needs a value"))?;
+            values.insert(key, value.to_owned());
+        }
+        Ok(options)
+    }
+
+    /// Options override variables, and these the file.
+    pub fn parse(words: &[String]) -> Result<AdminOptions, String> {
+        let mut options = AdminOptions::of_line(words, commands_2::find)?;
+        if options.words.len() > 2 && options.words[0] != "help" && !options.arguments.is_empty() {
+            options = AdminOptions::of_line(words, |_| None)?;
+        }
+        for (_, key, variable) in OPTIONS.into_iter().filter(|it| !it.2.is_empty()) {
+            if let Ok(value) = std::env::var(format!("{VARIABLE_PREFIX}{variable}")) {
+                options.values.entry(key).or_insert(value);
             }
         }
         let home = std::env::var_os("HOME");
@@ -76,12 +131,25 @@ impl AdminOptions {
             }
             None => {}
         }
+        if options.value("base_uri").is_some_and(|it| it.contains('@')) {
+            return Err("give the login with --username and --password, not in the URL".into());
+        }
+        if let [verb, kind] = &options.words[..] {
+            let is_plain = options.arguments.is_empty() && !options.is_on("non_interactive");
+            let is_first = is_plain && requests::is_complete(verb, kind);
+            options.command_2 = commands_2::find(&options.words).filter(|_| !is_first);
+        }
+        if options.command_2.is_some() && options.value("format").is_some_and(|it| it != "table") {
+            return Err("--format belongs to the commands of version 1".into());
+        }
         Ok(options)
     }
 
     fn add_file(&mut self, text: &str) -> Result<(), String> {
         let named = self.value("node").map(str::to_owned);
         let heading = format!("[{}]", named.as_deref().unwrap_or("default"));
+        // Version 2 has TOML, in which texts have quotes.
+        let is_toml = toml::from_str::<toml::Table>(text).is_ok();
         let mut lines = text.lines().map(str::trim);
         if !lines.any(|line| line == heading) && named.is_some() {
             return Err(format!("it has no section {heading}"));
@@ -90,19 +158,40 @@ impl AdminOptions {
         for line in section.filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])) {
             let (name, value) = line.split_once(['=', ':']).ok_or("a line has no value")?;
             let (name, value) = (name.trim(), value.trim());
-            if (name, value) == ("ssl", "False") {
-                continue;
-            }
-            let mut keys = VALUED.iter().map(|it| it.2).chain([DECLARE_VHOST]);
-            let key = keys.find(|key| *key == name);
+            let parsed = toml::from_str::<toml::Table>(line).ok().filter(|_| is_toml);
+            let value = match parsed.as_ref().and_then(|it| it.get(name)) {
+                Some(toml::Value::String(text)) => text.as_str(),
+                _ if is_toml => value.split('#').next().unwrap_or(value).trim(),
+                _ => value,
+            };
+            let (name, value) = match (name, value) {
+                ("ssl", "False") | ("verbose", "false") | ("scheme", "http") | ("tls", "false") => {
+                    continue;
+                }
+                ("scheme", "https") => ("tls", "true"),
+                ("virtual_host", _) => ("vhost", value),
+                other => other,
+            };
+            let key = OPTIONS.iter().map(|it| it.1).find(|key| *key == name);
             let key = key.ok_or_else(|| format!("Troika's rabbitmqadmin has no setting {name}"))?;
             self.values.entry(key).or_insert_with(|| value.to_owned());
         }
         Ok(())
     }
 
-    fn value(&self, key: &str) -> Option<&str> {
+    pub fn value(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(String::as_str)
+    }
+
+    pub fn is_on(&self, key: &str) -> bool {
+        self.value(key)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    }
+
+    pub fn timeout(&self) -> Result<Duration, String> {
+        let seconds = self.value("timeout").unwrap_or("120").parse::<u32>();
+        let seconds = seconds.map_err(|_| "--timeout must be a number of seconds")?;
+        Ok(Duration::from_secs(seconds.into()))
     }
 
     pub fn host(&self) -> &str {
@@ -111,11 +200,29 @@ impl AdminOptions {
 
     /// What precedes `/api` in a URL.
     pub fn origin(&self) -> String {
-        let port = self.value("port").unwrap_or("15672");
-        let prefix = self.value("path_prefix").unwrap_or_default();
+        let (scheme, port) = if self.is_on("tls") {
+            ("https", "15671")
+        } else {
+            ("http", "15672")
+        };
+        let port = self.value("port").unwrap_or(port);
+        let mut prefix = self.value("path_prefix").unwrap_or_default();
+        if self.command_2.is_some() {
+            // There the prefix includes it.
+            prefix = prefix.trim_end_matches("/api");
+        }
+        if let Some(base) = self.value("base_uri") {
+            let base = base.trim_end_matches('/').trim_end_matches("/api");
+            let base = if self.is_on("tls") {
+                base.replacen("http:", "https:", 1)
+            } else {
+                base.into()
+            };
+            return base + prefix;
+        }
         match self.host() {
-            host if host.contains(':') => format!("http://[{host}]:{port}{prefix}"),
-            host => format!("http://{host}:{port}{prefix}"),
+            host if host.contains(':') => format!("{scheme}://[{host}]:{port}{prefix}"),
+            host => format!("{scheme}://{host}:{port}{prefix}"),
         }
     }
 
@@ -139,20 +246,29 @@ impl AdminOptions {
     }
 }
 
-/// The key of an option, and its value if the same word has it.
-fn valued_option(word: &str) -> Result<(&'static str, Option<&str>), String> {
-    let (name, value) = if word.starts_with("--") {
+/// The name of an option, and its value if the same word has it.
+fn split_option(word: &str) -> (&str, Option<&str>) {
+    if word.starts_with("--") {
         word.split_once('=')
             .map_or((word, None), |(name, value)| (name, Some(value)))
     } else {
         let (name, value) = word.split_at_checked(2).unwrap_or((word, ""));
         (name, Some(value).filter(|value| !value.is_empty()))
-    };
-    let found = VALUED.iter().find(|it| name == it.0 || name == it.1);
-    found.map(|it| (it.2, value)).ok_or_else(|| {
-        format!(
-            "Troika's rabbitmqadmin has no option {name}. It has the syntax of version 1, as in `declare queue \
-             name=orders`; `rabbitmqadmin help` lists all commands and options"
-        )
-    })
+    }
+}
+
+/// `words` precede the option.
+fn unknown_option(words: &[String], name: &str) -> String {
+    match words {
+        [verb, kind]
+            if commands_2::find(words).is_none()
+                && verb != "show"
+                && !requests::is_complete(verb, kind) =>
+        {
+            requests::unknown(&words.join(" "))
+        }
+        _ => format!(
+            "Troika's rabbitmqadmin has no option {name} here. `rabbitmqadmin help` lists its options"
+        ),
+    }
 }

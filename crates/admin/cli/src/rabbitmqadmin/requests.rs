@@ -1,4 +1,4 @@
-//! The HTTP request of each command of `rabbitmqadmin`.
+//! The HTTP request of each command of version 1 of `rabbitmqadmin`.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,7 @@ pub(super) struct AdminRequest {
 }
 
 impl AdminRequest {
-    fn new(method: &'static str, path: String) -> AdminRequest {
+    pub fn new(method: &'static str, path: String) -> AdminRequest {
         AdminRequest {
             method,
             path,
@@ -106,11 +106,11 @@ pub(super) fn usage() -> String {
 
 pub(super) fn unknown(command: &str) -> String {
     format!(
-        "Troika's rabbitmqadmin has no command {command:?}. It has those of version 1 that `rabbitmqadmin help` lists"
+        "Troika's rabbitmqadmin has no command {command:?}. `rabbitmqadmin help` lists its commands"
     )
 }
 
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
@@ -165,13 +165,7 @@ pub(super) fn change(
         let Some(name) = part.strip_prefix('{').and_then(|it| it.strip_suffix('}')) else {
             return Ok(part.to_owned());
         };
-        match (name, values[name]) {
-            ("destination_type", "queue" | "q") => Ok("q".to_owned()),
-            ("destination_type", "exchange" | "e") => Ok("e".to_owned()),
-            ("destination_type", _) => Err(format!("{name} must be queue or exchange")),
-            (_, "") => Err(format!("{name} must not be empty")),
-            (_, value) => Ok(escaped(value)),
-        }
+        path_part(name, values[name])
     });
     let path = parts.collect::<Result<Vec<_>, String>>()?.join("/");
     let mut request = AdminRequest::new(method, path);
@@ -179,6 +173,21 @@ pub(super) fn change(
         request.body = body(values)?.to_string().into_bytes();
     }
     Ok(request)
+}
+
+pub(super) fn path_part(name: &str, value: &str) -> Result<String, String> {
+    match (name, value) {
+        ("destination_type", "queue" | "q") => Ok("q".to_owned()),
+        ("destination_type", "exchange" | "e") => Ok("e".to_owned()),
+        ("destination_type", _) => Err(format!("{name} must be queue or exchange")),
+        (_, "") => Err(format!("{name} must not be empty")),
+        (_, value) => Ok(escaped(value)),
+    }
+}
+
+/// Whether two words without any argument mean something in version 1.
+pub(super) fn is_complete(verb: &str, kind: &str) -> bool {
+    matches!(verb, "export" | "import") || (verb == "list" && LISTS.iter().any(|it| it.0 == kind))
 }
 
 /// The given arguments, and the defaults of the others.
