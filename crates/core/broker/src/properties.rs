@@ -84,6 +84,11 @@ pub trait Properties {
     fn delay_ms(&self, name: &str) -> Option<u64> {
         self.property(name).and_then(Value::as_delay_ms)
     }
+
+    /// How long after its arrival a quorum queue may deliver the message. `None` if it may at once.
+    fn due_in_ms(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The properties of a message that no address holds any more.

@@ -15,6 +15,7 @@ use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{MessageRef, Millis, NamespaceId, QueueId};
 use crate::message_group::MessageGroup;
 use crate::queue_history::ReplayMark;
+use crate::topology::Hold;
 
 /// The format of the native part. The gateway assigns the numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,6 +76,8 @@ pub struct Envelope<'a> {
     /// Set by a restore: the name under which the message was first stored, for its [identity](crate::identity). It
     /// needs machine version 7.
     pub first_name: Option<MessageRef>,
+    /// Set in a delayed copy: see [`Hold::only_quorum`]. It needs machine version 7.
+    pub only_quorum: bool,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -186,6 +189,7 @@ const STREAM: u16 = 16_384;
 const FURTHER: u16 = 32_768;
 const REPLAY: u64 = 1;
 const FIRST_NAME: u64 = 2;
+const ONLY_QUORUM: u64 = 4;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -214,6 +218,7 @@ impl<'a> Envelope<'a> {
             filter_value: None,
             replay: None,
             first_name: None,
+            only_quorum: false,
             body: 0..0,
         }
     }
@@ -229,7 +234,9 @@ impl<'a> Envelope<'a> {
     }
 
     fn further_flags(&self) -> u64 {
-        self.replay.map_or(0, |_| REPLAY) | self.first_name.map_or(0, |_| FIRST_NAME)
+        self.replay.map_or(0, |_| REPLAY)
+            | self.first_name.map_or(0, |_| FIRST_NAME)
+            | if self.only_quorum { ONLY_QUORUM } else { 0 }
     }
 
     fn has_stream_fields(&self) -> bool {
@@ -244,12 +251,14 @@ impl<'a> Envelope<'a> {
 
     /// The envelope of the copy that an address holds for this time. The time to live begins when the
     /// address releases the message. With 0 ms, only the node can route it; this is no delay.
-    pub fn held<'b>(&self, address: &'b str, ms: u64) -> Envelope<'b>
+    pub fn held<'b>(&self, hold: &'b Hold) -> Envelope<'b>
     where
         'a: 'b,
     {
+        let ms = hold.ms;
         Envelope {
-            address,
+            address: &hold.address,
+            only_quorum: hold.only_quorum,
             delivery_time: match ms {
                 0 => self.delivery_time,
                 _ => Some(self.received.plus(ms)),
@@ -498,10 +507,10 @@ impl<'a> Record<'a> {
         } else {
             (false, None)
         };
-        let (replay, first_name) = if has(FURTHER) {
+        let (replay, first_name, only_quorum) = if has(FURTHER) {
             decode_further(&mut reader)?
         } else {
-            (None, None)
+            (None, None, false)
         };
         let start = reader.u32()?;
         let length = reader.u32()?;
@@ -534,6 +543,7 @@ impl<'a> Record<'a> {
             filter_value,
             replay,
             first_name,
+            only_quorum,
             body: start..end,
         };
         Ok(Record { envelope, native })
@@ -561,9 +571,9 @@ impl<'a> Record<'a> {
 #[cold]
 fn decode_further(
     reader: &mut ByteReader<'_>,
-) -> Result<(Option<ReplayMark>, Option<MessageRef>), Undecodable> {
+) -> Result<(Option<ReplayMark>, Option<MessageRef>, bool), Undecodable> {
     let flags = reader.number()?;
-    if flags == 0 || flags & !(REPLAY | FIRST_NAME) != 0 {
+    if flags == 0 || flags & !(REPLAY | FIRST_NAME | ONLY_QUORUM) != 0 {
         return Err(Undecodable("record flags"));
     }
     let (mut replay, mut first_name) = (None, None);
@@ -576,7 +586,7 @@ fn decode_further(
     if flags & FIRST_NAME != 0 {
         first_name = Some(MessageRef::from_u64(reader.number()?).ok_or(Undecodable("first name"))?);
     }
-    Ok((replay, first_name))
+    Ok((replay, first_name, flags & ONLY_QUORUM != 0))
 }
 
 #[cfg(test)]
@@ -635,6 +645,7 @@ mod tests {
                     source: QueueId(300),
                 }),
                 first_name: Some(MessageRef::new(ShardId::LOG, Index(9), 1)),
+                only_quorum: true,
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

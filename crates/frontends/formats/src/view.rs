@@ -1,13 +1,22 @@
 //! Presents stored records of any protocol as named properties, for filters.
 
 use broker::properties::{Properties, Value};
-use broker::record::Record;
+use broker::record::{Envelope, Record};
 
 use crate::language::StoredLanguage;
 
 /// The time that the sender set, if it set one. `JMSTimestamp` is else the time of arrival. Selectors
 /// cannot contain this identifier.
 pub const TIMESTAMP: &str = "@timestamp";
+
+/// The header or annotation with the time before which a message must not be delivered, in milliseconds since 1970.
+pub const DELIVERY_TIME: &str = "x-opt-delivery-time";
+
+/// See [`Properties::due_in_ms`].
+pub(crate) fn due_in_ms(time: Value<'_>, envelope: &Envelope<'_>) -> Option<u64> {
+    let ms = time.as_delay_ms()?.checked_sub(envelope.received.0)?;
+    (ms > 0).then_some(ms)
+}
 
 /// A dead letter has the headers that AMQP clients see, so that bindings can match them.
 struct DeadLetterView<'a> {
@@ -21,6 +30,10 @@ impl Properties for DeadLetterView<'_> {
         header
             .map(|(_, value)| Value::Text(value))
             .or_else(|| self.own.property(name))
+    }
+
+    fn due_in_ms(&self) -> Option<u64> {
+        self.own.due_in_ms()
     }
 }
 

@@ -420,7 +420,7 @@ impl CommandBatch {
         hold: &Hold,
         native: &[&[u8]],
     ) {
-        let envelope = publish.envelope.held(&hold.address, hold.ms);
+        let envelope = publish.envelope.held(hold);
         // Each copy has its own producer, because all have the same sequence number.
         let producer = publish.producer.map(|producer| {
             let name = format!("{}@{}", producer.name, hold.address);

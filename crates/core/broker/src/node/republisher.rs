@@ -193,7 +193,7 @@ impl Republisher {
         mut stored: Option<(SessionId, Token)>,
     ) {
         for (number, hold) in targets.holds.iter().enumerate().rev() {
-            let envelope = envelope.held(&hold.address, hold.ms);
+            let envelope = envelope.held(hold);
             let due = [Destination::Timer(envelope.received.plus(hold.ms))];
             let answered = match number {
                 0 if targets.destinations.is_empty() => stored.take(),

@@ -95,6 +95,11 @@ impl Node {
                 Some(_) => &released,
             };
             found = self.route_once(address, &keys, properties, times, &mut route);
+            let queues = route.queues.len();
+            self.planned.hold_until_due(address, properties, &mut route);
+            if route.queues.len() < queues {
+                found.keys.retain(|key| route.queues.contains(&key.queue));
+            }
         });
         self.count_duplicates(&found);
         let queues = route.queues.iter().chain(&route.histories);

@@ -411,10 +411,17 @@ impl Node {
     fn route_due(&mut self, record: &Record<'_>, now: Millis, records: &dyn Records) {
         let mut envelope = record.envelope.clone();
         envelope.received = now;
-        let targets = match self.queue_of_redelivery(&envelope) {
+        let mut targets = match self.queue_of_redelivery(&envelope) {
             Some(queue) => self.route_to(queue, &envelope, record.native, records),
             None => self.route(&envelope, record.native, records),
         };
+        if std::mem::take(&mut envelope.only_quorum) {
+            let is_quorum = |id| self.planned.is_quorum_queue(id);
+            targets
+                .destinations
+                .retain(|it| matches!(*it, Destination::Queue(id) if is_quorum(id)));
+            targets.found.keys.retain(|key| is_quorum(key.queue));
+        }
         if self.awaits_restore(&envelope, &targets.destinations) {
             return self.delay_again(record, now, records);
         }

@@ -18,6 +18,8 @@ pub struct CachedRoute {
     pub queues: Arc<[QueueId]>,
     pub partitioned: Arc<[AddressId]>,
     pub others: OtherTargets,
+    /// Set only in the cache: the route does not apply to a message that is not due yet.
+    has_quorum_queue: bool,
 }
 
 /// Targets that few messages have; a clone then costs nothing.
@@ -145,6 +147,9 @@ impl RouteCache {
         if !self.last.is_of(address.id, key) {
             self.find(topology, address, key, properties);
         }
+        if self.last.route.has_quorum_queue && properties.due_in_ms().is_some() {
+            self.route_anew(topology, address, &[key], properties);
+        }
         self.count(topology, address.id);
         &self.last.route
     }
@@ -161,10 +166,11 @@ impl RouteCache {
             return self.last.set(address.id, key, found.clone());
         }
         topology.route(address, &[key], properties, &mut self.scratch);
-        let found = self.shared();
+        let mut found = self.shared();
         if self.scratch.differs_per_message {
             return self.last.set_once(found);
         }
+        found.has_quorum_queue = found.queues.iter().any(|id| topology.is_quorum_queue(*id));
         self.keep(address.id, key, &found);
         self.last.set(address.id, key, found);
     }
@@ -180,10 +186,21 @@ impl RouteCache {
         if let [key] = keys {
             return self.route(topology, address, key, properties);
         }
-        topology.route(address, keys, properties, &mut self.scratch);
-        self.last.set_once(self.shared());
+        self.route_anew(topology, address, keys, properties);
         self.count(topology, address.id);
         &self.last.route
+    }
+
+    #[inline(never)]
+    fn route_anew(
+        &mut self,
+        topology: &Topology,
+        address: &Address,
+        keys: &[&str],
+        properties: &dyn Properties,
+    ) {
+        topology.route(address, keys, properties, &mut self.scratch);
+        self.last.set_once(self.shared());
     }
 
     /// Whether a message would have a destination now if no address held it.
@@ -225,6 +242,7 @@ impl RouteCache {
                 holds: (!holds.is_empty()).then(|| holds.as_slice().into()),
                 histories: (!histories.is_empty()).then(|| histories.as_slice().into()),
             },
+            has_quorum_queue: false,
         }
     }
 

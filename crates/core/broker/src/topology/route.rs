@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::bindings::{Binding, BindingSet};
 use super::chooser::{RandomSequence, TargetChooser};
+use super::queue_options::QueueType;
 use super::rule_routing::RuleWalk;
 use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
@@ -11,6 +12,7 @@ use super::{Address, Topology};
 use crate::budget::OutOfSteps;
 use crate::filter::{FilterAllowance, Predicate};
 use crate::id::{AddressId, QueueId};
+use crate::node::MACHINE_VERSION_SEVENTH;
 use crate::properties::{Properties, Value};
 use crate::work::cost;
 
@@ -22,6 +24,18 @@ const SHARED_FILTER_STEPS_MAX: u64 = 1 << 26;
 pub struct Hold {
     pub address: Arc<str>,
     pub ms: u64,
+    /// The message then goes only to quorum queues, because its other destinations have got it at once.
+    pub only_quorum: bool,
+}
+
+impl Hold {
+    pub fn new(address: Arc<str>, ms: u64) -> Hold {
+        Hold {
+            address,
+            ms,
+            only_quorum: false,
+        }
+    }
 }
 
 /// The destinations of a message. Reused for the next message, to avoid allocations.
@@ -160,7 +174,8 @@ impl Topology {
             out.deduplicating.clear();
             self.pass(address, keys, properties, out);
             if out.holds.is_empty() && out.deduplicating.is_empty() {
-                return out.histories.extend(address.spec.key_queue);
+                out.histories.extend(address.spec.key_queue);
+                return self.hold_until_due(address, properties, out);
             }
             let differs_per_message = out.differs_per_message;
             out.clear();
@@ -169,10 +184,46 @@ impl Topology {
         }
         let deduplicating = std::mem::take(&mut out.deduplicating).into_iter();
         let addresses = deduplicating.filter_map(|id| self.address_by_id(id));
-        out.holds.extend(addresses.map(|address| Hold {
-            address: Arc::clone(&address.spec.name),
-            ms: 0,
-        }));
+        out.holds
+            .extend(addresses.map(|address| Hold::new(Arc::clone(&address.spec.name), 0)));
+        self.hold_until_due(address, properties, out);
+    }
+
+    pub(crate) fn is_quorum_queue(&self, id: QueueId) -> bool {
+        self.queue_by_id(id)
+            .is_some_and(|queue| queue.spec.queue_type == QueueType::Quorum)
+    }
+
+    /// Replaces the quorum queues of a route by a hold at its first address, if the message is not due yet.
+    pub(crate) fn hold_until_due(
+        &self,
+        address: &Address,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) {
+        let Some(mut ms) = properties.due_in_ms() else {
+            return;
+        };
+        if !out.queues.iter().any(|id| self.is_quorum_queue(*id)) {
+            return;
+        }
+        // A message must not pass twice through an address that delays it or remembers its key.
+        let only_quorum = out.holds.is_empty()
+            && out.histories.is_empty()
+            && self.machine_version() >= MACHINE_VERSION_SEVENTH;
+        if only_quorum {
+            out.queues.retain(|id| !self.is_quorum_queue(*id));
+        } else {
+            ms = out.holds.iter().map(|hold| hold.ms).fold(ms, u64::max);
+            out.clear();
+        }
+        out.differs_per_message = true;
+        let address = Arc::clone(&address.spec.name);
+        out.holds.push(Hold {
+            address,
+            ms,
+            only_quorum,
+        });
     }
 
     /// Finds the destinations up to the addresses in [`Route::deduplicating`].
@@ -241,7 +292,7 @@ impl Topology {
             out.differs_per_message = true;
             if let Some(ms) = properties.delay_ms(property) {
                 let address = Arc::clone(&address.spec.name);
-                out.holds.push(Hold { address, ms });
+                out.holds.push(Hold::new(address, ms));
                 return;
             }
         }

@@ -10,7 +10,7 @@ use crate::convert::from_amqp::{LONG_CORRELATION_ID, LONG_MESSAGE_ID, decimal};
 use crate::convert::vouched::VouchedName;
 use crate::language::StoredLanguage;
 use crate::property_index::PropertyIndex;
-use crate::view::TIMESTAMP;
+use crate::view::{DELIVERY_TIME, TIMESTAMP, due_in_ms};
 
 /// Headers by their names. If there is no such header: fields by their JMS selector names, and the
 /// routing key as RocketMQ's `TAGS`.
@@ -86,6 +86,10 @@ impl<'a> AmqpView<'a> {
 }
 
 impl Properties for AmqpView<'_> {
+    fn due_in_ms(&self) -> Option<u64> {
+        due_in_ms(self.header(DELIVERY_TIME)?, self.envelope)
+    }
+
     fn property(&self, name: &str) -> Option<Value<'_>> {
         match VouchedName::foreign_to(StoredLanguage::Amqp, name) {
             Some(vouched) => self.text(Property::UserId).filter(|_| vouched.is_user),

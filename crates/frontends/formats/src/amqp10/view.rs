@@ -23,7 +23,7 @@ use crate::convert::JMS_PRIORITY_DEFAULT;
 use crate::convert::vouched::VouchedName;
 use crate::openwire::view::SENDER;
 use crate::property_index::PropertyIndex;
-use crate::view::TIMESTAMP;
+use crate::view::{DELIVERY_TIME, TIMESTAMP, due_in_ms};
 
 /// Calls `look` with the properties of a stored AMQP 1.0 record. An unreadable one has none.
 pub(crate) fn with_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
@@ -220,6 +220,10 @@ impl<'a> Amqp10View<'a> {
 }
 
 impl Properties for Amqp10View<'_> {
+    fn due_in_ms(&self) -> Option<u64> {
+        due_in_ms(self.annotations.find(DELIVERY_TIME)?, self.envelope)
+    }
+
     fn property(&self, name: &str) -> Option<Value<'_>> {
         match name {
             FILTER_VALUE if self.envelope.filter_value.is_some() => {

@@ -4,12 +4,11 @@
 use broker::properties::Value;
 use formats::amqp10::received::ReceivedAmqp10;
 use formats::openwire::job_properties::{CRON, DELAY, JOB_ID, PERIOD, REPEAT};
+use formats::view::DELIVERY_TIME;
 use jms::JobTimes;
 
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
-
-const DELIVERY_TIME: &str = "x-opt-delivery-time";
 
 /// `None` for a message that is sent at once.
 pub(super) fn times_of(

@@ -193,7 +193,11 @@ impl BatchMessage {
                     // The hold adds its time to the expiry again.
                     envelope.expires = envelope.expires.map(|at| Millis(at.0.saturating_sub(ms)));
                     let address = envelope.address.into();
-                    hold = Some(Hold { address, ms });
+                    hold = Some(Hold {
+                        address,
+                        ms,
+                        only_quorum: envelope.only_quorum,
+                    });
                 } else {
                     destination = Some(Destination::Timer(Millis(due_ms)));
                 }
