@@ -2,15 +2,18 @@
 //! costs 19 MB of memory and some ten milliseconds, also for the server.
 //!
 //! RabbitMQ's hashes are kept as they are: `sha256$<base64 salt>$<base64 hash>`. They are one round
-//! of a digest over the salt and the password, so that checking them costs nothing.
-//! A [`GeneratedPassword`] gets such a hash, and [`PasswordHashing`] can choose them for all new passwords.
+//! of a digest over the salt and the password, so that checking them costs nothing. Only its PBKDF2 is slow.
+//! A [`GeneratedPassword`] gets a fast hash, and [`PasswordHashing`] can choose one of them for all new passwords.
 //!
 //! Caveat: RabbitMQ cannot check Argon2id. It imports such a user, who then needs a new password.
 
 mod turns;
 
+use std::num::NonZeroU32;
+
 use argon2::password_hash::{self as phc, Output, PasswordHasher, Salt, SaltString};
 use argon2::{ARGON2ID_IDENT, Algorithm, Argon2, Block, Params, Version};
+use aws_lc_rs::pbkdf2;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD as BASE64};
 use md5::Md5;
@@ -37,8 +40,8 @@ pub const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAA
 /// Limits the memory that the slow hashes of all threads need together.
 static SLOW_HASHING: HashingTurns = HashingTurns::new();
 
-/// RabbitMQ reads the first four bytes of its hashes as the salt.
-const SALT_BYTES: usize = 4;
+/// Fixed, as in RabbitMQ, so no hash can demand more.
+const PBKDF2_ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).unwrap();
 
 /// How a password is stored that the server receives in plain text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
@@ -49,6 +52,7 @@ pub enum PasswordHashing {
     Sha256,
     Sha512,
     Md5,
+    Pbkdf2,
 }
 
 impl Setting for PasswordHashing {
@@ -73,8 +77,8 @@ impl PasswordHashing {
     /// Whether a stored hash has this algorithm.
     pub fn is_used_by(self, hash: &str) -> bool {
         match self.scheme() {
-            Some(scheme) => FastHash::parse(hash).is_some_and(|it| it.scheme == scheme),
-            None => is_slow(hash),
+            Some(scheme) => RabbitHash::parse(hash).is_some_and(|it| it.scheme == scheme),
+            None => is_argon2(hash),
         }
     }
 
@@ -91,6 +95,7 @@ impl PasswordHashing {
             PasswordHashing::Sha256 => Some(Scheme::Sha256),
             PasswordHashing::Sha512 => Some(Scheme::Sha512),
             PasswordHashing::Md5 => Some(Scheme::Md5),
+            PasswordHashing::Pbkdf2 => Some(Scheme::Pbkdf2),
         }
     }
 }
@@ -118,16 +123,18 @@ enum Scheme {
     Sha256,
     Sha512,
     Md5,
+    Pbkdf2,
 }
 
 impl Scheme {
-    const ALL: [Scheme; 3] = [Scheme::Sha256, Scheme::Sha512, Scheme::Md5];
+    const ALL: [Scheme; 4] = [Scheme::Sha256, Scheme::Sha512, Scheme::Md5, Scheme::Pbkdf2];
 
     fn name(self) -> &'static str {
         match self {
             Scheme::Sha256 => "sha256",
             Scheme::Sha512 => "sha512",
             Scheme::Md5 => "md5",
+            Scheme::Pbkdf2 => "pbkdf2",
         }
     }
 
@@ -136,6 +143,7 @@ impl Scheme {
             Scheme::Sha256 => "rabbit_password_hashing_sha256",
             Scheme::Sha512 => "rabbit_password_hashing_sha512",
             Scheme::Md5 => "rabbit_password_hashing_md5",
+            Scheme::Pbkdf2 => "rabbit_password_hashing_pbkdf2_sha256",
         }
     }
 
@@ -148,19 +156,39 @@ impl Scheme {
             Scheme::Sha256 => digest::<Sha256>(salt, password),
             Scheme::Sha512 => digest::<Sha512>(salt, password),
             Scheme::Md5 => digest::<Md5>(salt, password),
+            Scheme::Pbkdf2 => {
+                let mut hash = vec![0; self.hash_bytes()];
+                let _turn = SLOW_HASHING.wait();
+                pbkdf2::derive(
+                    pbkdf2::PBKDF2_HMAC_SHA256,
+                    PBKDF2_ROUNDS,
+                    salt,
+                    password,
+                    &mut hash,
+                );
+                hash
+            }
         }
     }
 
     fn hash(self, password: &[u8]) -> Result<String, getrandom::Error> {
-        let mut salt = vec![0; SALT_BYTES];
+        let mut salt = vec![0; self.salt_bytes()];
         getrandom::fill(&mut salt)?;
         let (scheme, hash) = (self, self.digest(&salt, password));
-        Ok(FastHash { scheme, salt, hash }.to_text())
+        Ok(RabbitHash { scheme, salt, hash }.to_text())
+    }
+
+    /// RabbitMQ reads this many bytes at the start of a hash as the salt.
+    fn salt_bytes(self) -> usize {
+        match self {
+            Scheme::Sha256 | Scheme::Sha512 | Scheme::Md5 => 4,
+            Scheme::Pbkdf2 => 16,
+        }
     }
 
     fn hash_bytes(self) -> usize {
         match self {
-            Scheme::Sha256 => 32,
+            Scheme::Sha256 | Scheme::Pbkdf2 => 32,
             Scheme::Sha512 => 64,
             Scheme::Md5 => 16,
         }
@@ -168,15 +196,15 @@ impl Scheme {
 }
 
 enum PasswordHash<'t> {
-    Fast(FastHash),
-    Slow(phc::PasswordHash<'t>),
+    Rabbit(RabbitHash),
+    Argon2(phc::PasswordHash<'t>),
 }
 
 impl PasswordHash<'_> {
     fn parse(text: &str) -> Option<PasswordHash<'_>> {
-        match is_slow(text) {
-            true => parse_slow(text).map(PasswordHash::Slow),
-            false => FastHash::parse(text).map(PasswordHash::Fast),
+        match is_argon2(text) {
+            true => parse_slow(text).map(PasswordHash::Argon2),
+            false => RabbitHash::parse(text).map(PasswordHash::Rabbit),
         }
     }
 }
@@ -190,22 +218,22 @@ fn parse_slow(text: &str) -> Option<phc::PasswordHash<'_>> {
     (is_cheap && is_whole).then_some(hash)
 }
 
-/// One round of a digest.
-struct FastHash {
+/// A hash with one of RabbitMQ's algorithms.
+struct RabbitHash {
     scheme: Scheme,
     salt: Vec<u8>,
     hash: Vec<u8>,
 }
 
-impl FastHash {
-    fn parse(text: &str) -> Option<FastHash> {
+impl RabbitHash {
+    fn parse(text: &str) -> Option<RabbitHash> {
         let mut parts = text.split('$');
         let name = parts.next()?;
         let mut schemes = Scheme::ALL.into_iter();
         let scheme = schemes.find(|scheme| scheme.name() == name)?;
         let (salt, hash) = (decode(parts.next()?)?, decode(parts.next()?)?);
         let is_whole = parts.next().is_none() && hash.len() == scheme.hash_bytes();
-        is_whole.then_some(FastHash { scheme, salt, hash })
+        is_whole.then_some(RabbitHash { scheme, salt, hash })
     }
 
     /// The comparison takes constant time.
@@ -280,6 +308,10 @@ pub fn is_hash(text: &str) -> bool {
 
 /// Whether [`verify`] takes long for this hash.
 pub fn is_slow(hash: &str) -> bool {
+    is_argon2(hash) || hash.starts_with(Scheme::Pbkdf2.name())
+}
+
+fn is_argon2(hash: &str) -> bool {
     let name = hash
         .strip_prefix('$')
         .and_then(|rest| rest.split('$').next());
@@ -300,8 +332,8 @@ impl HashMemory {
     pub fn verify(&mut self, password: &[u8], hash: &str) -> bool {
         match PasswordHash::parse(hash) {
             None => false,
-            Some(PasswordHash::Fast(hash)) => hash.verify(password),
-            Some(PasswordHash::Slow(hash)) => {
+            Some(PasswordHash::Rabbit(hash)) => hash.verify(password),
+            Some(PasswordHash::Argon2(hash)) => {
                 let _turn = SLOW_HASHING.wait();
                 // The comparison of an `Output` takes constant time.
                 (self.hash_like(password, &hash)).is_some_and(|found| Some(found) == hash.hash)
@@ -347,11 +379,12 @@ pub fn from_rabbitmq(text: &str, algorithm: &str) -> Result<String, String> {
     let mut schemes = Scheme::ALL.into_iter();
     let scheme = schemes.find(|scheme| scheme.rabbitmq_name() == algorithm);
     let scheme = scheme.ok_or_else(|| format!("unknown hashing algorithm \"{algorithm}\""))?;
-    let bytes = decode(text).filter(|bytes| bytes.len() == SALT_BYTES + scheme.hash_bytes());
+    let bytes =
+        decode(text).filter(|bytes| bytes.len() == scheme.salt_bytes() + scheme.hash_bytes());
     let mut salt =
         bytes.ok_or_else(|| format!("the password hash is not a valid {algorithm} hash"))?;
-    let hash = salt.split_off(SALT_BYTES);
-    Ok(FastHash { scheme, salt, hash }.to_text())
+    let hash = salt.split_off(scheme.salt_bytes());
+    Ok(RabbitHash { scheme, salt, hash }.to_text())
 }
 
 /// Whether a text is Base64, but too long or too short for a hash of this algorithm of RabbitMQ.
@@ -359,7 +392,7 @@ pub fn has_wrong_length(text: &str, algorithm: &str) -> bool {
     let mut schemes = Scheme::ALL.into_iter();
     let scheme = schemes.find(|scheme| scheme.rabbitmq_name() == algorithm);
     let found = scheme.zip(decode(text).filter(|bytes| !bytes.is_empty()));
-    found.is_some_and(|(scheme, bytes)| bytes.len() != SALT_BYTES + scheme.hash_bytes())
+    found.is_some_and(|(scheme, bytes)| bytes.len() != scheme.salt_bytes() + scheme.hash_bytes())
 }
 
 /// Marks a hash that only this broker can check.
@@ -376,11 +409,13 @@ fn own_hash(text: &str) -> Option<String> {
 pub fn to_rabbitmq(text: &str) -> (String, &'static str) {
     match PasswordHash::parse(text) {
         None => (String::new(), Scheme::Sha256.rabbitmq_name()),
-        Some(PasswordHash::Fast(FastHash { scheme, salt, hash })) if salt.len() == SALT_BYTES => {
+        Some(PasswordHash::Rabbit(RabbitHash { scheme, salt, hash }))
+            if salt.len() == scheme.salt_bytes() =>
+        {
             let joined = STANDARD.encode([salt, hash].concat());
             (joined, scheme.rabbitmq_name())
         }
-        Some(PasswordHash::Fast(_) | PasswordHash::Slow(_)) => {
+        Some(PasswordHash::Rabbit(_) | PasswordHash::Argon2(_)) => {
             (STANDARD.encode(text), OWN_ALGORITHM)
         }
     }
@@ -471,6 +506,11 @@ mod tests {
                 "kI3GChNpte2FApYFXScl+0dIluk=",
                 "rabbit_password_hashing_md5",
             ),
+            // From Python's `hashlib.pbkdf2_hmac`.
+            (
+                "AAECAwQFBgcICQoLDA0ODxTE56M7zvew00TL+bw4s8IOKMvxCdIIyAfZyi6eagjm",
+                "rabbit_password_hashing_pbkdf2_sha256",
+            ),
         ] {
             let hash = from_rabbitmq(text, algorithm).unwrap();
             assert!(
@@ -478,6 +518,7 @@ mod tests {
                 "{hash}"
             );
             assert_eq!(to_rabbitmq(&hash).0, text);
+            assert_eq!(is_slow(&hash), algorithm.contains("pbkdf2"));
             assert_eq!(from_rabbitmq_of_any_kind(text), Some(hash));
             assert!(from_rabbitmq(text, "rabbit_password_hashing_other").is_err());
         }
@@ -489,7 +530,7 @@ mod tests {
         let salt = vec![7; 16];
         let scheme = Scheme::Sha256;
         let hash = scheme.digest(&salt, b"guest");
-        let long_salt = FastHash { scheme, salt, hash }.to_text();
+        let long_salt = RabbitHash { scheme, salt, hash }.to_text();
         for own in [long_salt, super::hash(b"guest").unwrap()] {
             let (text, algorithm) = to_rabbitmq(&own);
             assert_eq!(algorithm, OWN_ALGORITHM);

@@ -32,6 +32,7 @@ impl ConfTranslator<'_> {
             Some(name @ ("sha256" | "sha512" | "md5")) => {
                 self.set("access.password_hashing", name, line)
             }
+            Some("pbkdf2_sha256") => self.set("access.password_hashing", "pbkdf2", line),
             _ => Ok(KeyOutcome::Changed(
                 "Troika runs no module of Erlang, and stores new passwords as Argon2id".into(),
             )),
