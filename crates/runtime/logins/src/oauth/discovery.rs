@@ -31,10 +31,33 @@ pub(super) struct ProviderMetadata {
     pub end_session_endpoint: Option<String>,
 }
 
+impl ProviderMetadata {
+    fn has_issuer_of(&self, url: &str) -> bool {
+        let issuer = self.issuer.as_deref().map(|it| it.trim_end_matches('/'));
+        let issuer = issuer.filter(|it| it.starts_with("https://"));
+        let rest = issuer.and_then(|it| url.strip_prefix(it));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    fn has_only_https(&self) -> bool {
+        let urls = [
+            &self.jwks_uri,
+            &self.authorization_endpoint,
+            &self.token_endpoint,
+            &self.end_session_endpoint,
+        ];
+        urls.into_iter()
+            .flatten()
+            .all(|it| it.starts_with("https://"))
+    }
+}
+
 pub(super) struct ProviderClient {
     pub web: WebClient,
     /// Whether addresses without TLS are refused.
     is_verifying: bool,
+    verifies_issuer: bool,
+    verifies_https: bool,
 }
 
 impl ProviderClient {
@@ -44,6 +67,8 @@ impl ProviderClient {
             web: WebClient::new(move || Ok((*tls).clone()), LIMITS)
                 .with_server_name(config.tls.server_name.clone()),
             is_verifying: config.tls.verify,
+            verifies_issuer: config.verify_discovered_issuer,
+            verifies_https: config.verify_discovered_https,
         })
     }
 
@@ -85,7 +110,17 @@ impl ProviderClient {
 
     pub async fn metadata(&self, url: &str) -> Result<ProviderMetadata, String> {
         let document = self.document(url).await?;
-        serde_json::from_value(document).map_err(|_| "the discovery document is malformed".into())
+        let metadata: ProviderMetadata =
+            serde_json::from_value(document).map_err(|_| "the discovery document is malformed")?;
+        if self.verifies_issuer && !metadata.has_issuer_of(url) {
+            return Err(
+                "the discovery document has no issuer with https:// that fits its address".into(),
+            );
+        }
+        if self.verifies_https && !metadata.has_only_https() {
+            return Err("the discovery document has an endpoint without https://".into());
+        }
+        Ok(metadata)
     }
 }
 

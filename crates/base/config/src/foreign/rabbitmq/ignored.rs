@@ -46,7 +46,7 @@ const REFUSED: &ReasonedKeys = &[
     ),
     (
         "Troika has no limit for one kind of parameter; remove the key, and limit the peers in bridges.allow",
-        "runtime_parameters",
+        "runtime_parameters.limits",
     ),
     (
         "bridges have only the options in [bridges.tls] and in their URIs; remove the key, and use those",
@@ -81,6 +81,10 @@ const FULFILLED: &ReasonedKeys = &[
         "quorum_queue.compute_checksums quorum_queue.wal_compute_checksums quorum_queue.segment_compute_checksums",
     ),
     (
+        "the leader has all connections, and needs no time-out to find one",
+        "sole_connection",
+    ),
+    (
         "only a majority of a cluster serves clients",
         "cluster_partition_handling",
     ),
@@ -112,6 +116,11 @@ const OMITTED: &ReasonedKeys = &[
     (
         "Troika limits the number of retained messages itself, and `troika limit` shows it",
         "mqtt.retained_message_store.* mqtt.retained_message_store_max_*",
+    ),
+    (
+        "Troika has its own limits for this, which docs/reference/limits.md lists",
+        "policies runtime_parameters.global management.polling_consumer mqtt.max_topic_filters_per_packet \
+         mqtt.max_user_properties_per_packet stomp.max_prefetch_count auth_http.pool_size auth_http.max_get_query_size",
     ),
     (
         "Troika reads interceptors only from the keys of rabbitmq.conf; set them there, or in [interceptors]",
@@ -195,9 +204,12 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
 
 /// Keys whose usual values ask for nothing: each with those values, and with the reason why another one is left out.
 #[rustfmt::skip]
-const OMITTED_UNLESS_USUAL: [(&str, &str, &str); 12] = [
+const OMITTED_UNLESS_USUAL: [(&str, &str, &str); 15] = [
     ("log.exchange", "false off", "Troika has no amq.rabbitmq.log; use `troika log --follow`"),
     ("event_exchange.protocol", "amqp_0_9_1", "events are messages of AMQP 0-9-1, with their fields in headers"),
+    ("event_exchange.runtime_parameters.include_value", "false", "no event has the value of a parameter"),
+    ("consumer_timeout_response", "notify_consumer", "a consumer is cancelled if its client understands that"),
+    ("listeners.startup_delay", "0", "the ports open as soon as the server is ready"),
     ("server_properties", "none", "Troika adds nothing to the properties that it tells clients"),
     ("trace_vhosts", "none", "run `rabbitmqctl trace_on`, or set tracing in the definitions of the virtual host"),
     ("stomp.trailing_lf", "true", "each STOMP frame ends with a line feed"),

@@ -1,6 +1,7 @@
 //! A server is never less safe than RabbitMQ is with the same files.
 //!
-//! `keys-VERSION.txt` has the names in the schemas of that version and of all its bundled plugins.
+//! `keys-VERSION.txt` has the names in the schemas of that version and of all its bundled plugins. That of 4.4
+//! has only those that the list of 4.3 lacks.
 
 use std::fs;
 use std::path::Path;
@@ -9,9 +10,10 @@ use super::tests::{load, load_in_image, translate};
 use crate::foreign::{KeyOutcome, TranslatedSettings};
 use crate::{ListenerName, PasswordRule, RabbitmqNode, ServerConfig};
 
-const NAMES: [(&str, usize); 2] = [
+const NAMES: [(&str, usize); 3] = [
     (include_str!("keys-3.10.txt"), 828),
     (include_str!("keys-4.3.txt"), 1111),
+    (include_str!("keys-4.4.txt"), 30),
 ];
 
 /// Each key is tried with all of these.
@@ -407,6 +409,7 @@ fn the_hashing_module_chooses_the_hash() {
         ("sha256", "sha256$"),
         ("sha512", "sha512$"),
         ("md5", "md5$"),
+        ("pbkdf2_sha256", "pbkdf2$"),
         ("bcrypt", "$argon2id$"),
     ] {
         let line = format!("password_hashing_module = rabbit_password_hashing_{module}");

@@ -8,7 +8,7 @@ use super::tls::{MANAGEMENT, METRICS, OLD_MANAGEMENT};
 use super::{
     ConfLine, ConfTranslator, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number, omitted,
 };
-use crate::{HttpConfig, HttpFeature, UrlPath};
+use crate::{FurtherPort, HttpConfig, HttpFeature, UrlPath};
 
 const PLAIN: [&str; 2] = ["management", "activemq_api"];
 
@@ -93,6 +93,9 @@ impl ConfTranslator<'_> {
                 Ok(is_on) => self.set("http.metrics_per_object", is_on, line),
                 Err(why) => omitted(&why),
             },
+            _ if key.starts_with("management.listeners.") || key.starts_with("prometheus.listeners.") => {
+                self.take_further_http_port(line)
+            }
             _ if key.starts_with("management.cors.") => self.take_cors(line),
             _ if key.starts_with(OLD_MANAGEMENT.prefix) && !is_secure => {
                 as_it_is("it applies only with management.listener.ssl")
@@ -102,6 +105,31 @@ impl ConfTranslator<'_> {
                 None => Ok(ignored::outcome(key)),
             },
         }
+    }
+
+    /// `PLUGIN.listeners.tcp.NAME` or `PLUGIN.listeners.ssl.NAME` adds a port with the options of the first one.
+    fn take_further_http_port(&mut self, line: &ConfLine) -> KeyResult {
+        let [plugin, _, kind, _] = Vec::from_iter(line.key.split('.'))[..] else {
+            return Ok(ignored::unknown());
+        };
+        let (ours, usual) = match (plugin, kind) {
+            ("management", "tcp") => ("listeners.management", "15672"),
+            ("management", "ssl") => ("listeners.management_tls", "15671"),
+            (_, "tcp") => ("listeners.metrics", "15692"),
+            (_, "ssl") => ("listeners.metrics_tls", "15691"),
+            _ => return Ok(ignored::unknown()),
+        };
+        let has = |kind: &str| self.has_keys(&format!("{plugin}.{kind}."));
+        let first = format!("{plugin}.{kind}.port");
+        if !has(kind) && (kind == "ssl" || has("ssl")) {
+            return omitted(&format!("the port stays closed, because it needs {first}"));
+        }
+        if line.value == self.value(&first).unwrap_or(usual) {
+            return as_it_is("the first port has this number");
+        }
+        let further = line.value.parse::<FurtherPort>();
+        let further = further.map_err(|_| "it must be a port, or an address with a port")?;
+        self.add_further_port(ours, &further, line)
     }
 
     /// No value stops the start, because earlier releases have accepted all.

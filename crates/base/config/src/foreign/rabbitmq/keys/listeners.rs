@@ -45,6 +45,12 @@ impl<'a> ConfTranslator<'a> {
                 return Ok(KeyOutcome::Taken("listeners.tls_required".into()));
             }
             (Some("ssl"), "none") => return self.set("listeners.amqps", false, line),
+            (_, value) if value.starts_with("unix:") || value.starts_with("local:") => {
+                return Err(
+                    "Troika serves no clients on a Unix domain socket; use 127.0.0.1 with a port"
+                        .into(),
+                );
+            }
             (Some("tcp"), value) => ("listeners.amqp", value),
             (Some("ssl"), value) => ("listeners.amqps", value),
             _ => return Ok(ignored::outcome(&line.key)),

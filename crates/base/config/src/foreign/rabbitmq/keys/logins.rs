@@ -217,7 +217,7 @@ impl<'a> ConfTranslator<'a> {
             "ssl_hostname_verification" => {
                 self.take_login_tls(BackendKind::Http, "hostname_verification", line)
             }
-            _ => Ok(ignored::unknown()),
+            _ => Ok(ignored::outcome(&line.key)),
         }
     }
 

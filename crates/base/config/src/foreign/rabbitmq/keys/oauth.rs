@@ -35,6 +35,13 @@ const SERVER_CHOICES: [(&str, &str); 2] = [
     ("verify_aud", "verify_audience"),
     ("require_exp", "require_expiry"),
 ];
+const PROVIDER_CHOICES: [(&str, &str); 2] = [
+    ("discovery.verify_issuer", "verify_discovered_issuer"),
+    (
+        "discovery.verify_https_endpoints",
+        "verify_discovered_https",
+    ),
+];
 /// The later of two names wins.
 const PROVIDER_URLS: [(&str, &str); 6] = [
     ("issuer", "issuer"),
@@ -261,6 +268,10 @@ impl<'a> ConfTranslator<'a> {
         for (theirs, ours) in PROVIDER_URLS {
             put(&mut table, ours, self.text(own, theirs));
         }
+        for (theirs, ours) in PROVIDER_CHOICES {
+            let choice = self.text(own, theirs).and_then(|it| is_on(it).ok());
+            put(&mut table, ours, choice);
+        }
         put(&mut table, "default_key", self.text(own, "default_key"));
         put(&mut table, "keys", self.entries(own, "signing_keys"));
         let algorithms = self.list(own, "algorithms");
@@ -364,6 +375,9 @@ fn provider_outcome(parts: &[&str], value: &str) -> KeyResult {
     match *parts {
         [name] if let Some(key) = ours(&PROVIDER_URLS, name) => {
             check_provider_url(value, false).and(taken(key))
+        }
+        ["discovery", _] if let Some(key) = ours(&PROVIDER_CHOICES, &parts.join(".")) => {
+            is_on(value).and(taken(key))
         }
         ["default_key"] => taken("default_key"),
         ["signing_keys", _, ..] => taken("keys"),
