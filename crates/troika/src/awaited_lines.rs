@@ -47,7 +47,7 @@ fn lines(
     is_artemis: bool,
     plugins: usize,
 ) -> Vec<(SocketAddr, String)> {
-    use ListenerName::{Amqp, Amqps, Openwire, Openwires};
+    use ListenerName::{Amqp, Amqps, Management, Mqtt, Openwire, Openwires, Stomp};
     let find = |wanted: &[ListenerName]| {
         let found = addresses.iter().find(|(name, _)| wanted.contains(name));
         found.map(|(_, at)| *at)
@@ -57,9 +57,29 @@ fn lines(
         (at, text)
     };
     let mut lines = Vec::new();
-    if let Some(at) = find(&[Amqps]) {
-        let words = format!("started TLS (SSL) listener on [::]:{}", at.port());
-        lines.push(line(at, "AMQP with TLS", "RabbitMQ", &words));
+    for (name, clients, words) in [
+        (Amqp, "AMQP", "started TCP listener on [::]:"),
+        (
+            Amqps,
+            "AMQP with TLS",
+            "started TLS (SSL) listener on [::]:",
+        ),
+        (Mqtt, "MQTT", "started MQTT TCP listener on [::]:"),
+        (Stomp, "STOMP", "started STOMP TCP listener on [::]:"),
+        (
+            Management,
+            "HTTP",
+            "Management plugin: HTTP (non-TLS) listener started on port ",
+        ),
+    ] {
+        if let Some(at) = find(&[name]) {
+            lines.push(line(
+                at,
+                clients,
+                "RabbitMQ",
+                &format!("{words}{}", at.port()),
+            ));
+        }
     }
     if let Some(at) = find(&[Amqp, Amqps]) {
         let words = format!("completed with {plugins} plugins.");
@@ -89,7 +109,7 @@ mod tests {
             (
                 Amqp,
                 false,
-                "completed with 3 plugins., Server startup complete",
+                "started TCP listener on [::]:5671, completed with 3 plugins., Server startup complete",
             ),
             (
                 Amqps,

@@ -1,9 +1,11 @@
 //! `troika rabbitmq-server`: `serve` with RabbitMQ's defaults, for a node that others can join.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use clap::Args;
 use cli::local_config;
@@ -17,6 +19,7 @@ use crate::serve::{self, ServeOptions};
 
 const NAME: &str = "rabbitmq-server";
 const DETACHED: &str = "--detached";
+const START_ARGUMENTS: &str = "RABBITMQ_SERVER_START_ARGS";
 /// In the data directory, unless `RABBITMQ_LOG_BASE` is set.
 const LOG_FOLDER: &str = "logs";
 /// Start scripts for RabbitMQ's image follow the log in this folder.
@@ -37,20 +40,57 @@ pub struct RabbitmqServerOptions {
     serve: ServeOptions,
 }
 
-/// Adds the command if the program has its name, and spells `-detached` as an option.
-pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
+/// Adds the command if the program has its name, spells `-detached` as an option, and leaves out Erlang's arguments.
+pub fn with_usual_words(words: Vec<OsString>) -> Vec<OsString> {
+    split_words(words).0
+}
+
+/// Our words, and Erlang's. Those begin with a word such as `+S` or `-rabbit`, and end before our next long option.
+fn split_words(mut words: Vec<OsString>) -> (Vec<OsString>, Vec<OsString>) {
     let program = words.first().and_then(|word| Path::new(word).file_name());
     if program.is_some_and(|program| program == NAME) {
         words.splice(..1, ["troika".into(), NAME.into()]);
     }
-    if words.get(1).is_some_and(|word| word == NAME) {
-        let flags = words.iter_mut().filter(|word| *word == "-detached");
-        flags.for_each(|flag| *flag = DETACHED.into());
+    let (mut of_erlang, mut is_erlang) = (Vec::new(), false);
+    if words.get(1).is_none_or(|word| word != NAME) {
+        return (words, of_erlang);
     }
-    words
+    for (at, mut word) in words.split_off(2).into_iter().enumerate() {
+        if word == "-detached" {
+            word = DETACHED.into();
+        }
+        match word.as_encoded_bytes() {
+            // Many guides have this word, which Erlang ignores.
+            b"start" if at == 0 || words.last().is_some_and(|it| it == DETACHED) => continue,
+            [b'-', b'-', ..] => is_erlang = false,
+            [b'+', ..] | [b'-', _, b'a'..=b'z', ..] => is_erlang = true,
+            _ => {}
+        }
+        if is_erlang {
+            of_erlang.push(word);
+        } else {
+            words.push(word);
+        }
+    }
+    (words, of_erlang)
+}
+
+/// RabbitMQ's script appends its arguments to those of a variable. So this process starts again with them there.
+fn pass_erlang_arguments() -> Result<(), String> {
+    let (words, of_erlang) = split_words(env::args_os().collect());
+    if of_erlang.is_empty() {
+        return Ok(());
+    }
+    let all = Vec::from_iter(env::var_os(START_ARGUMENTS).into_iter().chain(of_erlang));
+    let program = env::current_exe().map_err(|error| error.to_string())?;
+    let mut again = Command::new(program);
+    again.arg0("troika").args(&words[1..]);
+    let error = again.env(START_ARGUMENTS, all.join(OsStr::new(" "))).exec();
+    Err(format!("cannot start again: {error}"))
 }
 
 pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
+    pass_erlang_arguments()?;
     let node = local_config::rabbitmq_node()?;
     let load = || {
         let (file, flags) = (options.serve.config.as_deref(), options.serve.overrides()?);
@@ -115,6 +155,10 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), Stri
 }
 
 fn log_file(node: &RabbitmqNode, config: &ServerConfig) -> PathBuf {
+    // A relative path, such as `-` for the console, is not meant for this file.
+    if let Some(file) = variable("RABBITMQ_LOGS").filter(|it| it.is_absolute()) {
+        return file;
+    }
     let is_writable = |folder: &PathBuf| access(folder.as_path(), Access::WRITE_OK).is_ok();
     let of_image = config.image.as_ref().map(|_| PathBuf::from(IMAGE_LOG_BASE));
     let folder = variable("RABBITMQ_LOG_BASE").or(of_image.filter(is_writable));
@@ -140,4 +184,31 @@ fn start_detached(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), Stri
     let (name, log) = (node.name(), path.display());
     say!("{name} runs as process {process}; its log is {log}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn erlangs_arguments_are_told_from_ours() {
+        for (line, ours, of_erlang) in [
+            ("start -detached", "--detached", ""),
+            ("-c start", "-c start", ""),
+            (
+                "+S 2 -rabbit heartbeat 5 -detached",
+                "--detached",
+                "+S 2 -rabbit heartbeat 5",
+            ),
+            ("-noinput --config a", "--config a", "-noinput"),
+        ] {
+            let words = [NAME].into_iter().chain(line.split(' '));
+            let found = split_words(words.map(OsString::from).collect());
+            let space = OsStr::new(" ");
+            assert_eq!(
+                (found.0[2..].join(space), found.1.join(space)),
+                (ours.into(), of_erlang.into())
+            );
+        }
+    }
 }

@@ -171,4 +171,30 @@ def carbon_copies(s):
     s.ok("CC and BCC")
 
 
-run(direct, fanout, topic, headers, exchange_to_exchange, alternate, carbon_copies)
+def keys_in_other_encodings(s):
+    connection, channel = fresh(s)
+    dead = queue(channel)
+    channel.queue_bind(dead, "amq.fanout")
+    arguments = {"x-dead-letter-exchange": "amq.fanout"}
+    live = channel.queue_declare("", exclusive=True, arguments=arguments).method.queue
+    channel.queue_bind(live, "amq.topic", "gbk.*")
+    for key in (b"gbk." + "订单".encode("gbk"), b"gbk." + b"\xff" * 251):
+        channel.basic_publish("amq.topic", key, b"m")
+        method, _, _ = s.get(channel, live, auto_ack=False)
+        s.equal(key, method.routing_key, "key of a fetched message")
+        channel.basic_reject(method.delivery_tag, requeue=False)
+        method, properties, _ = next(channel.consume(dead, auto_ack=True, inactivity_timeout=30))
+        channel.cancel()
+        s.equal(key, method.routing_key, "key of a delivered dead letter")
+        s.equal([key], properties.headers["x-death"][0]["routing-keys"], "key in its history")
+        returned = []
+        try:
+            channel.basic_publish("", key, b"m", mandatory=True)
+        except pika.exceptions.UnroutableError as error:
+            returned = [message.method.routing_key for message in error.messages]
+        s.equal([key], returned, "key of a returned message")
+    connection.close()
+    s.ok("keys that are not UTF-8")
+
+
+run(direct, fanout, topic, headers, exchange_to_exchange, alternate, carbon_copies, keys_in_other_encodings)

@@ -43,7 +43,10 @@ pub(super) static VERBS: [CtlVerb; 4] = [
         enable_flag,
     )
     .arguments(1, 1)
-    .switches(&[switch("opt_in", SwitchKind::Flag)])
+    .switches(&[
+        switch("opt_in", SwitchKind::Flag),
+        switch("experimental", SwitchKind::Flag),
+    ])
     .banner_from(|call| match call.argument(0) {
         "all" => "Enabling all feature flags ...".to_owned(),
         name => format!("Enabling feature flag \"{name}\" ..."),

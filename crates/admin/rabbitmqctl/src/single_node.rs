@@ -48,6 +48,10 @@ pub(super) static VERBS: [CtlVerb; 14] = [
             rows: Vec::new(),
         })
     })
+    .switches(&[
+        switch("queue_timeout", SwitchKind::Number),
+        switch("local", SwitchKind::Flag),
+    ])
     .checked(|call| check_known(call, &["name"]))
     .banner("Listing unresponsive queues for vhost {vhost} ..."),
     verb("list_channel_interceptors", "", |call| {

@@ -6,6 +6,7 @@ use api::question;
 use api::rabbitmq::RabbitLimits;
 use api::request::{ChangeRequest, ClearPassword, HashedPassword, NewPassword, UserChange};
 use cli::password::{read_password, read_secret};
+use config::password::{PasswordHashing, to_rabbitmq};
 use serde::Serialize;
 
 use super::call::Call;
@@ -52,12 +53,17 @@ pub(super) static VERBS: [CtlVerb; 11] = [
         let (user, tags) = (call.argument(0), tags(call).join(", "));
         format!("Setting tags for user \"{user}\" to [{tags}] ...")
     }),
-    verb("hash_password", "<cleartext_password>", hash_password)
-        .arguments(0, 1)
-        .banner_from(|call| match call.options.arguments.first() {
-            Some(_) => "Will hash the password".to_owned(),
-            None => String::new(),
-        }),
+    verb(
+        "hash_password",
+        "<cleartext_password> [--hashing-algorithm <algorithm>]",
+        hash_password,
+    )
+    .switches(&[switch("hashing_algorithm", SwitchKind::Text)])
+    .arguments(0, 1)
+    .banner_from(|call| match call.options.arguments.first() {
+        Some(_) => "Will hash the password".to_owned(),
+        None => String::new(),
+    }),
     verb("list_users", "[--no-table-headers]", list).banner("Listing users ..."),
     verb("set_user_limits", "<username> <definition>", set_limits)
         .arguments(2, 2)
@@ -123,8 +129,19 @@ fn hash_password(call: &Call) -> Result<Answer, CtlError> {
     let password = given.or_else(|| read_secret("password").ok());
     let password = password.filter(|password| !password.is_empty());
     let password = password.ok_or_else(|| CtlError::new(ExitStatus::Software, NO_PASSWORD))?;
-    match config::password::rabbitmq_hash(password.as_bytes()) {
-        Ok(hash) => Ok(Answer::Text(hash)),
+    let algorithm = call.options.text("hashing_algorithm").unwrap_or("sha256");
+    let hashing = match &*algorithm.to_lowercase() {
+        "sha256" => PasswordHashing::Sha256,
+        "sha512" => PasswordHashing::Sha512,
+        "md5" => PasswordHashing::Md5,
+        "pbkdf2_sha256" => PasswordHashing::Pbkdf2,
+        _ => {
+            let text = format!("unsupported hashing algorithm: {algorithm}");
+            return Err(CtlError::new(ExitStatus::Usage, &text));
+        }
+    };
+    match hashing.hash(password.as_bytes()) {
+        Ok(hash) => Ok(Answer::Text(to_rabbitmq(&hash).0)),
         Err(error) => Err(CtlError::new(ExitStatus::Software, &error.to_string())),
     }
 }

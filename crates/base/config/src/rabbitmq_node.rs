@@ -25,7 +25,7 @@ const AMQP_PORT: u16 = 5672;
 const MANAGEMENT_DISTANCE: u16 = 10_000;
 const LINKS_DISTANCE: u16 = CLUSTER_PORT - AMQP_PORT;
 /// These are never reported as without effect.
-const READ_VARIABLES: [&str; 9] = [
+const READ_VARIABLES: [&str; 10] = [
     "RABBITMQ_NODE_NAME",
     "RABBITMQ_ERL_COOKIE",
     "RABBITMQ_NODENAME",
@@ -34,6 +34,7 @@ const READ_VARIABLES: [&str; 9] = [
     "RABBITMQ_USE_LONGNAME",
     "RABBITMQ_MNESIA_BASE",
     "RABBITMQ_LOG_BASE",
+    "RABBITMQ_LOGS",
     "RABBITMQ_PID_FILE",
 ];
 

@@ -179,7 +179,9 @@ fn nodes_join_through_any_member_and_leave_one_by_one() {
     let mut machine = GuideMachine::new(0);
     machine.start(1, &[]);
     machine.start(2, &[("RABBITMQ_ERLANG_COOKIE", &format!("{COOKIE}\n"))]);
-    machine.start(3, &[]);
+    let pid_file = machine.home.path().join("new/folder/pid");
+    machine.start(3, &[("RABBITMQ_PID_FILE", pid_file.to_str().unwrap())]);
+    assert!(pid_file.exists());
     machine.send(1, json!({"durable": true}));
     machine.ctl(1, &["set_disk_free_limit 12345678"]);
     let ports = |machine: &GuideMachine| {

@@ -11,13 +11,13 @@ pub(super) fn assignments(text: &str) -> Vec<(usize, &str, String)> {
         let after_name =
             statement.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
         let name = &statement[..statement.len() - after_name.len()];
-        let mut after = after_name;
+        let mut next = after_name.split_once('\n').map_or("", |(_, next)| next);
         if let Some(assigned) = after_name.strip_prefix('=').filter(|_| !name.is_empty()) {
-            let value;
-            (value, after) = word(assigned);
+            let (value, after) = word(assigned);
+            // Another assignment may follow in the same line.
+            next = after.trim_start_matches([' ', '\t', ';']);
             found.push((line, name, value));
         }
-        let next = after.split_once('\n').map_or("", |(_, next)| next);
         line += rest[..rest.len() - next.len()].matches('\n').count();
         rest = next;
     }
@@ -44,4 +44,15 @@ fn word(text: &str) -> (String, &str) {
         }
     }
     (word, "")
+}
+
+#[test]
+fn a_line_may_have_several_assignments() {
+    let found = assignments("export A=1 B='2 3'; C=4 # D=5\r\nE=6");
+    let found = Vec::from_iter(
+        found
+            .iter()
+            .map(|(line, name, value)| format!("{line}{name}{value}")),
+    );
+    assert_eq!(found, ["1A1", "1B2 3", "1C4", "2E6"]);
 }
