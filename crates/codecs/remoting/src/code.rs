@@ -176,6 +176,8 @@ numbered! {
         AuthDeleteAcl = 3008 "AUTH_DELETE_ACL",
         AuthGetAcl = 3009 "AUTH_GET_ACL",
         AuthListAcl = 3010 "AUTH_LIST_ACL",
+        DeleteTopicInBrokerList = 5002 "DELETE_TOPIC_IN_BROKER_LIST",
+        DeleteSubscriptionGroupList = 5003 "DELETE_SUBSCRIPTION_GROUP_LIST",
         PopMessage = 200_050 "POP_MESSAGE",
         AckMessage = 200_051 "ACK_MESSAGE",
         PeekMessage = 200_052 "PEEK_MESSAGE",

@@ -67,6 +67,8 @@ pub fn refusal_of_slave(code: RequestCode) -> Option<RocketmqError> {
         | Code::DeleteTopicInBroker
         | Code::UpdateAndCreateSubscriptionGroup
         | Code::UpdateAndCreateSubscriptionGroupList
+        | Code::DeleteTopicInBrokerList
+        | Code::DeleteSubscriptionGroupList
         | Code::DeleteSubscriptionGroup => RocketmqError::new(
             ResponseCode::SystemError,
             "Can't modify topic or subscription group from slave broker, please execute it from master \

@@ -65,6 +65,14 @@ body! {
 }
 
 body! {
+    /// 5003 DELETE_SUBSCRIPTION_GROUP_LIST.
+    pub struct DeletedGroups {
+        "cleanOffset" clean_offset: bool,
+        "groupNameList" group_name_list: Vec<String>,
+    }
+}
+
+body! {
     /// The answer to 201. `forbidden_table` is by group, then topic, since 5.0.
     pub struct SubscriptionGroupWrapper {
         "dataVersion" data_version: super::DataVersion,

@@ -30,8 +30,9 @@ pub use consume::{
     QuerySubscriptionResponse, SetMessageRequestModeBody,
 };
 pub use group::{
-    CustomizedRetryPolicy, ExponentialRetryPolicy, GroupList, GroupReadability, GroupRetryPolicy,
-    GroupRetryPolicyType, SubscriptionGroupConfig, SubscriptionGroupList, SubscriptionGroupWrapper,
+    CustomizedRetryPolicy, DeletedGroups, ExponentialRetryPolicy, GroupList, GroupReadability,
+    GroupRetryPolicy, GroupRetryPolicyType, SubscriptionGroupConfig, SubscriptionGroupList,
+    SubscriptionGroupWrapper,
 };
 pub use grpc::{GrpcDescription, GrpcRunningInfo};
 pub use lite::{

@@ -137,7 +137,7 @@ body! {
 }
 
 body! {
-    /// A list of topic names: 206, 224, 304, 305, 343.
+    /// A list of topic names: 206, 224, 304, 305, 343, 5002.
     pub struct TopicList {
         "brokerAddr" broker_addr: Option<String>,
         "topicList" topic_list: Vec<String>,

@@ -94,6 +94,12 @@ headers! {
         "attemptId" attempt_id: Option<HeaderText<'a>>,
     }
 
+    /// The fields of 200054 that ask about the lite topics of a client, since 5.5.1.
+    LiteNotification<'a> {
+        "isLiteConsumer" is_lite: Option<bool>,
+        "clientId" client_id: Option<HeaderText<'a>>,
+    }
+
     /// The answer to 200054.
     NotificationResponse {
         "hasMsg" has_msg: bool,

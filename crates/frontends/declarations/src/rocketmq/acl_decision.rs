@@ -34,7 +34,9 @@ pub fn operations_of(code: Option<RequestCode>, action: Action) -> &'static [Rul
             Some(
                 Code::DeleteTopicInBroker
                 | Code::DeleteTopicInNameServer
-                | Code::DeleteSubscriptionGroup,
+                | Code::DeleteTopicInBrokerList
+                | Code::DeleteSubscriptionGroup
+                | Code::DeleteSubscriptionGroupList,
             ),
         ) => &[Delete],
         (Action::Configure, _) => &[Update],

@@ -117,29 +117,37 @@ pub fn delete_topic(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = Topic::parse(&request.command.ext)?;
-    let responder = request.responder;
-    if header.topic.is_empty() {
+    match topic_deletion(&header.topic, request.responder, scope)? {
+        Some(wanted) => scope.request_change(wanted, request.responder),
+        None => request.responder.done(scope.cx),
+    }
+    Ok(())
+}
+
+/// `None` if there is no such topic.
+pub fn topic_deletion(
+    name: &str,
+    responder: Responder,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<Option<PermittedChange>, RequestError> {
+    if name.is_empty() {
         return Err(
             RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
         );
     }
-    let permit = scope.permit_changes(Resource::Address(&header.topic))?;
-    if topic::is_system(scope.cx.names, &header.topic) {
-        return Err(conflict(responder.version, &header.topic).into());
+    let permit = scope.permit_changes(Resource::Address(name))?;
+    if topic::is_system(scope.cx.names, name) {
+        return Err(conflict(responder.version, name).into());
     }
-    match scope.topic(&header.topic) {
+    match scope.topic(name) {
         TopicLookup::Topic(..) => {
-            let change = topic_change(scope.caller, &header.topic, TopicEdit::Delete);
-            let key = format!("delete {}", header.topic).into();
-            scope.request_change(PermittedChange::new(key, change, permit), responder);
-            Ok(())
+            let change = topic_change(scope.caller, name, TopicEdit::Delete);
+            let key = format!("delete {name}").into();
+            Ok(Some(PermittedChange::new(key, change, permit)))
         }
         // RocketMQ tools cannot delete an AMQP exchange.
-        TopicLookup::Taken => Err(scope.shared.name_taken(&header.topic).into()),
-        TopicLookup::Absent => {
-            responder.done(scope.cx);
-            Ok(())
-        }
+        TopicLookup::Taken => Err(scope.shared.name_taken(name).into()),
+        TopicLookup::Absent => Ok(None),
     }
 }
 
@@ -212,23 +220,31 @@ pub fn delete_group(
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
     let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
-    let responder = request.responder;
-    let permit = scope.permit_changes(Resource::Group(&header.group_name))?;
-    if *header.group_name == *group::TRANSACTION_GROUP {
+    let cleans_offsets = header.clean_offset.or(header.remove_offset);
+    let wanted = group_deletion(&header.group_name, cleans_offsets, scope)?;
+    scope.request_change(wanted, request.responder);
+    Ok(())
+}
+
+pub fn group_deletion(
+    name: &str,
+    cleans_offsets: Option<bool>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<PermittedChange, RequestError> {
+    let permit = scope.permit_changes(Resource::Group(name))?;
+    if name == group::TRANSACTION_GROUP {
         let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
     let at = scope.caller.broker_group;
-    let key = format!("delete group {} at {}", header.group_name, at.0).into();
-    let name = header.group_name.as_ref().into();
-    let change = match header.clean_offset.or(header.remove_offset) {
+    let key = format!("delete group {name} at {}", at.0).into();
+    let name = name.into();
+    let change = match cleans_offsets {
         Some(true) if scope.shared.groups.count() > 1 => TopologyChange::DeleteGroupAt { name, at },
         Some(true) => TopologyChange::DeleteGroup { name },
         Some(false) | None => TopologyChange::RetireGroup { name },
-    }
-    .into();
-    scope.request_change(PermittedChange::new(key, change, permit), responder);
-    Ok(())
+    };
+    Ok(PermittedChange::new(key, change.into(), permit))
 }
 
 /// Request 352: the configuration of a group.

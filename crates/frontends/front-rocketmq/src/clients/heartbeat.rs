@@ -292,13 +292,24 @@ pub fn all_producers(
     request.answer(&table, scope)
 }
 
+fn permitted_locks(
+    request: &Request<'_>,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<LockBatchBody, RocketmqError> {
+    let body: LockBatchBody = request.body()?;
+    scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
+    for queues in body.mq_set.chunk_by(|one, next| one.topic == next.topic) {
+        scope.authorize(Action::Read, Resource::Address(&queues[0].topic))?;
+    }
+    Ok(body)
+}
+
 /// Request 41: lock queues.
 pub fn lock_queues(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: LockBatchBody = request.body()?;
-    scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
+    let body = permitted_locks(request, scope)?;
     let LockBatchBody {
         client_id,
         consumer_group,
@@ -341,8 +352,7 @@ pub fn unlock_queues(
     request: &Request<'_>,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<(), RequestError> {
-    let body: LockBatchBody = request.body()?;
-    scope.authorize(Action::Read, Resource::Group(&body.consumer_group))?;
+    let body = permitted_locks(request, scope)?;
     let group = scope.key(&body.consumer_group);
     for mq in &body.mq_set {
         scope.shared.locks.unlock(

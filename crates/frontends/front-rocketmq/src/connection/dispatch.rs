@@ -351,6 +351,8 @@ impl ConnectionParts {
 
             Code::UpdateAndCreateTopicList => lists::update_topics(request, scope),
             Code::UpdateAndCreateSubscriptionGroupList => lists::update_groups(request, scope),
+            Code::DeleteTopicInBrokerList => lists::delete_topics(request, scope),
+            Code::DeleteSubscriptionGroupList => lists::delete_groups(request, scope),
             Code::UpdateAndGetGroupForbidden => forbidden::forbid_topic(request, scope),
             Code::GetAllConsumerOffset
             | Code::GetBrokerConsumeStats

@@ -60,6 +60,7 @@ pub fn query_assignment(
     let body: QueryAssignmentBody = request.body()?;
     let resource = Resource::Group(&body.consumer_group);
     scope.authorize(Action::Read, resource)?;
+    scope.authorize(Action::Read, Resource::Address(&body.topic))?;
     let queues = readable_queues(&body.topic, scope);
     let shares = modes::pop_shares(scope.cx.names, &body.topic, &body.consumer_group);
     let assignment = |(broker, queue_id): (&str, i32)| MessageQueueAssignment {

@@ -1,4 +1,5 @@
-//! Changes many topics or groups with one request (18, 225), and lists all of them, in pages if asked (21, 201).
+//! Changes many topics or groups with one request (18, 225, 5002, 5003), and lists all of them, in pages if asked
+//! (21, 201).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,8 +13,8 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
 use gateway::frontend::Context;
 use remoting::body::{
-    DataVersion, SubscriptionGroupList, SubscriptionGroupWrapper, TopicConfig,
-    TopicConfigAndMapping, TopicConfigList, TopicFilterType, to_vec,
+    DataVersion, DeletedGroups, SubscriptionGroupList, SubscriptionGroupWrapper, TopicConfig,
+    TopicConfigAndMapping, TopicConfigList, TopicFilterType, TopicList, to_vec,
 };
 use remoting::header::Header;
 use remoting::header::client::{AllSubscriptionGroups, AllSubscriptionGroupsResponse};
@@ -222,6 +223,44 @@ pub fn update_groups(
         wanted.push(change.map_err(|error| naming(&name, error))?);
     }
     Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+}
+
+/// Request 5002. As in Apache, a name may be repeated.
+pub fn delete_topics(
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let (list, responder): (TopicList, _) = (request.body()?, request.responder);
+    let mut wanted = Vec::new();
+    for name in deleted_names(&list.topic_list, responder)? {
+        let change = admin::topic_deletion(name, responder, scope);
+        wanted.extend(change.map_err(|error| naming(name, error))?);
+    }
+    Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+}
+
+/// Request 5003.
+pub fn delete_groups(
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let (list, responder): (DeletedGroups, _) = (request.body()?, request.responder);
+    let mut wanted = Vec::new();
+    for name in deleted_names(&list.group_name_list, responder)? {
+        let change = admin::group_deletion(name, Some(list.clean_offset), scope);
+        wanted.push(change.map_err(|error| naming(name, error))?);
+    }
+    Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+}
+
+fn deleted_names(list: &[String], responder: Responder) -> Result<BTreeSet<&str>, RocketmqError> {
+    let names = BTreeSet::from_iter(list.iter().map(String::as_str));
+    if names.is_empty() || names.contains("") {
+        let remark = "the list is empty, or has a blank name";
+        return Err(RocketmqError::invalid(responder.version, remark));
+    }
+    check_names(names.iter().copied(), responder)?;
+    Ok(names)
 }
 
 /// Request 21: the configurations of topics.

@@ -117,6 +117,8 @@ pub fn attempted_change(request: &Request<'_>) -> Option<(ChangeKind, String)> {
     Some(match request.code {
         Code::UpdateAndCreateTopicList => (ChangeKind::DeclareTopic, String::new()),
         Code::UpdateAndCreateSubscriptionGroupList => (ChangeKind::SetGroup, String::new()),
+        Code::DeleteTopicInBrokerList => (ChangeKind::DeleteAddress, String::new()),
+        Code::DeleteSubscriptionGroupList => (ChangeKind::DeleteGroup, String::new()),
         Code::UpdateAndGetGroupForbidden => {
             request.command.ext.get("readable")?;
             (ChangeKind::SetGroup, field("group").into())

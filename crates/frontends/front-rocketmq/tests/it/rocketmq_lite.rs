@@ -125,6 +125,25 @@ fn a_lite_topic_has_its_own_offsets_which_outlast_a_crash() {
 }
 
 #[test]
+fn a_notification_is_about_the_lite_topics_of_its_client() {
+    let mut test = TypedTopic::new("LITE", BOUND);
+    assert_eq!(test.subscribe("one", "PARTIAL_ADD", &["a"]), 0);
+    let fields = pop_fields(&[
+        ("isLiteConsumer", "true"),
+        ("clientId", "one"),
+        ("queueId", "-1"),
+    ]);
+    for (name, expected) in [("b", "false"), ("a", "true")] {
+        test.send("__LITE_TOPIC", name, "");
+        assert_eq!(
+            test.ask(Code::Notification, &fields, "").field("hasMsg"),
+            expected
+        );
+    }
+    assert_eq!(test.pop(OF_CLIENT).bodies(), ["a"]);
+}
+
+#[test]
 fn a_consumer_that_loses_a_lite_topic_is_told() {
     let exclusive = format!(r#"{BOUND},"+lite.sub.model":"Exclusive""#);
     let mut test = TypedTopic::new("LITE", &exclusive);

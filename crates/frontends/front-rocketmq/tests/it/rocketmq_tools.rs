@@ -79,6 +79,42 @@ fn a_list_with_a_wrong_entry_changes_nothing() {
 }
 
 #[test]
+fn a_list_is_deleted_only_if_all_of_it_may_be() {
+    let mut broker = AdministeredBroker::new();
+    broker.succeed(
+        Code::UpdateAndCreateTopicList,
+        "",
+        &topic_list(&["'A'", "'B'"]),
+    );
+    for wrong in [
+        "{topicList:['A','TBW102']}",
+        "{topicList:['A','']}",
+        "{topicList:[]}",
+    ] {
+        assert_eq!(
+            broker.ask(Code::DeleteTopicInBrokerList, "", wrong).code,
+            29,
+            "{wrong}"
+        );
+    }
+    broker.succeed(Code::GetTopicConfig, "topic=A", "");
+    broker.succeed(
+        Code::DeleteTopicInBrokerList,
+        "",
+        "{topicList:['A','B','A','Absent']}",
+    );
+    for fields in ["topic=A", "topic=B"] {
+        assert_eq!(broker.ask(Code::GetTopicConfig, fields, "").code, 17);
+    }
+    let groups = "{groupConfigList:[{groupName:'gone'},{groupName:'kept'}]}";
+    broker.succeed(Code::UpdateAndCreateSubscriptionGroupList, "", groups);
+    let deleted = "{groupNameList:['gone','absent'],cleanOffset:true}";
+    broker.succeed(Code::DeleteSubscriptionGroupList, "", deleted);
+    let all = broker.succeed(Code::GetAllSubscriptionGroupConfig, "", "");
+    assert!(all.text().contains("kept") && !all.text().contains("gone"));
+}
+
+#[test]
 fn unit_topics_are_listed_by_their_flags() {
     let mut broker = AdministeredBroker::new();
     let list = topic_list(&[

@@ -153,6 +153,10 @@ impl<'a> OutgoingMessage<'a> {
             self.kind = "DELAY";
         }
         if system.message_type == message_type::TRANSACTION {
+            if system.delivery_timestamp.is_some() {
+                let message = "transaction message cannot set delivery timestamp";
+                return Err(Status::new(code::BAD_REQUEST, message));
+            }
             if let Some(recovery) = &system.orphaned_transaction_recovery_duration {
                 if !(0..=RECOVERY_SECONDS_MAX).contains(&recovery.seconds) {
                     let message = format!(

@@ -108,6 +108,13 @@ fn each_fault_of_a_message_has_its_code() {
             code::BAD_REQUEST,
         ),
         (
+            sent(|_, system| {
+                system.message_type = crate::proto::message_type::TRANSACTION;
+                system.delivery_timestamp = Some(crate::proto::Timestamp::of_millis(1));
+            }),
+            code::BAD_REQUEST,
+        ),
+        (
             sent(|_, system| system.lite_topic = text("a.b")),
             code::ILLEGAL_LITE_TOPIC,
         ),

@@ -78,6 +78,9 @@ pub fn set_consume_mode(
     let body: SetMessageRequestModeBody = request.body()?;
     let (responder, names) = (request.responder, scope.cx.names);
     let permit = scope.permit_changes(Resource::Group(&body.consumer_group))?;
+    if !scope.caller.rights().is_account(scope.cx) {
+        scope.authorize(Action::Read, Resource::Address(&body.topic))?;
+    }
     if body.topic.starts_with(topic::RETRY_PREFIX) {
         let remark = "retry topic is not allowed to set mode";
         return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use broker::command_batch::{
-    LeaseCommand, LeaseSource, LeaseStart, LeaseTake, SubscriberId, TakeMode, TakeOrder,
-    TakePreference,
+    LeaseCommand, LeaseSource, LeaseStart, LeaseTake, TakeMode, TakeOrder, TakePreference,
 };
 use broker::id::{Millis, PartitionId};
 use broker::limits_met::Limit;
@@ -19,7 +18,9 @@ use remoting::ResponseCode;
 use remoting::body::group_attribute::PRIORITY_FACTOR;
 use remoting::grpc::GrpcCancelPop;
 use remoting::header::Header;
-use remoting::header::pop::{LitePop, Notification, PeekMessage, PollingInfo, PopMessage};
+use remoting::header::pop::{
+    LiteNotification, LitePop, Notification, PeekMessage, PollingInfo, PopMessage,
+};
 
 use super::receipts::invisible_ms;
 use super::response::{PopRequest, deleted};
@@ -52,8 +53,7 @@ impl RocketmqConsumer {
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
         let (mut source, topic) = pop_source(responder, named, scope)?;
         if let Some(client_id) = LitePop::parse(&request.command.ext)?.client_id {
-            let config = lite::bound_group(source, scope)?;
-            source = of_subscriber(source, lite::subscriber_of(&client_id, &config, scope));
+            source = of_subscriber(source, &client_id, scope)?;
         }
         let is_lite = source.subscriber.is_some();
         let born_time = broker_time(header.born_time, scope);
@@ -128,10 +128,18 @@ impl RocketmqConsumer {
     ) -> Result<(), RequestError> {
         let header = Notification::parse(&request.command.ext)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, _) = pop_source(request.responder, named, scope)?;
+        let (mut source, _) = pop_source(request.responder, named, scope)?;
+        let lite = LiteNotification::parse(&request.command.ext)?;
+        let is_lite = lite.is_lite == Some(true);
+        if is_lite {
+            source = of_subscriber(source, &lite.client_id.unwrap_or_default(), scope)?;
+        }
         let take = LeaseTake {
             mode: TakeMode::Watch,
-            order: order(header.order, header.attempt_id.as_deref()),
+            order: order(
+                Some(header.order == Some(true) || is_lite),
+                header.attempt_id.as_deref(),
+            ),
             wait_until: poll_end(
                 broker_time(header.born_time, scope),
                 header.poll_time,
@@ -244,15 +252,19 @@ pub(super) fn pop_source(
     Ok((source, Arc::clone(&address.spec.name)))
 }
 
-/// The lite topics of a subscriber, in place of the queues of `source`.
-fn of_subscriber(source: LeaseSource, subscriber: SubscriberId) -> LeaseSource {
-    let first = source.first;
-    LeaseSource {
+/// The lite topics of a client, in place of the queues of `source`.
+fn of_subscriber(
+    source: LeaseSource,
+    client_id: &str,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<LeaseSource, RocketmqError> {
+    let (first, config) = (source.first, lite::bound_group(source, scope)?);
+    Ok(LeaseSource {
         first: PartitionId::new(first.address, first.broker_group(), 0),
         any_of: None,
-        subscriber: Some(subscriber),
+        subscriber: Some(lite::subscriber_of(client_id, &config, scope)),
         ..source
-    }
+    })
 }
 
 /// Each queue of a topic of the type `PRIORITY` has one priority. A group can spend some pops on all queues alike, so

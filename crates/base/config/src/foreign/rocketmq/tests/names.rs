@@ -12,7 +12,7 @@ const VERSIONS: [(&str, usize); 2] = [
     ),
     (
         include_str!("../../../../tests/names/rocketmq-5.5.txt"),
-        759,
+        775,
     ),
 ];
 
