@@ -10,6 +10,7 @@ use toml::{Table, Value};
 
 use super::SettingsAboveConf;
 use super::file::BrokerConfFile;
+use super::lenient_json::credentials;
 use super::translator::{ANONYMOUS, choice};
 use crate::ServerConfig;
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken};
@@ -254,16 +255,5 @@ impl ServerConfig {
         if is_relaxed(RIGHTS_EXEMPTIONS) {
             rocketmq.rights_exempt_requests.clear();
         }
-    }
-}
-
-fn credentials(json: &str, fields: [&str; 2]) -> Result<[String; 2], String> {
-    let user: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
-    match fields.map(|field| user[field].as_str().filter(|text| !text.is_empty())) {
-        [Some(name), Some(secret)] => Ok([name.into(), secret.into()]),
-        _ => Err(format!(
-            "it must be a JSON object with {}",
-            fields.join(" and ")
-        )),
     }
 }

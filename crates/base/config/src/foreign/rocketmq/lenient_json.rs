@@ -4,6 +4,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use serde_json::Value;
+
 /// The same document in standard JSON, with the same line numbers. Any other mistake stays in it.
 pub(super) fn standard(text: &str) -> String {
     let (mut json, mut rest) = (String::new(), text.chars().peekable());
@@ -40,6 +42,23 @@ pub(super) fn standard(text: &str) -> String {
         }
     }
     json
+}
+
+/// Two fields of an object with credentials. Neither is empty. As with fastjson, a number counts as its text.
+pub(super) fn credentials(text: &str, fields: [&str; 2]) -> Result<[String; 2], String> {
+    let user: Value = serde_json::from_str(&standard(text)).unwrap_or_default();
+    let text_of = |field| match &user[field] {
+        Value::String(text) if !text.is_empty() => Some(text.clone()),
+        Value::Number(number) if number.is_u64() => Some(number.to_string()),
+        _ => None,
+    };
+    match fields.map(text_of) {
+        [Some(name), Some(secret)] => Ok([name, secret]),
+        _ => Err(format!(
+            "it must be a JSON object with {}",
+            fields.join(" and ")
+        )),
+    }
 }
 
 fn is_of_word(sign: char) -> bool {
@@ -90,4 +109,6 @@ fn only_the_additions_of_fastjson_become_json() {
         assert!(read(text).is_err(), "{text}");
     }
     assert_eq!(read("{/*\n*/\n?}").unwrap_err().line(), 3);
+    let found = credentials("{user: 'ann', key: 12345678}", ["user", "key"]);
+    assert_eq!(found.unwrap(), ["ann", "12345678"]);
 }

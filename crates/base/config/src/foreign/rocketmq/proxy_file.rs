@@ -71,17 +71,6 @@ impl fmt::Debug for InnerCredentials {
     }
 }
 
-impl InnerCredentials {
-    fn parse(json: &str) -> Option<InnerCredentials> {
-        let fields: Value = serde_json::from_str(json).ok()?;
-        let text = |field: &str| fields[field].as_str().filter(|text| !text.is_empty());
-        Some(InnerCredentials {
-            access_key: text("accessKey")?.into(),
-            secret_key: text("secretKey")?.into(),
-        })
-    }
-}
-
 /// The entries of the file. Unlike a map, it keeps those that repeat a key.
 struct WrittenEntries(Vec<(String, Value)>);
 
@@ -161,7 +150,13 @@ impl ProxyFile {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), String::from);
-            let outcome = match file.take(key, &text).unwrap_or_else(Refused) {
+            // A null may stand where a template has failed to fill in a switch for security.
+            let outcome = if value.is_null() && !ignored::may_be_safeguard(key) {
+                Omitted("it is null".into())
+            } else {
+                file.take(key, &text).unwrap_or_else(Refused)
+            };
+            let outcome = match outcome {
                 _ if contradicted.contains(key) => Refused(CONTRADICTED.into()),
                 Taken(meaning) => Taken(meaning),
                 _ if has_nested_safeguard(value) => Refused(NESTED.into()),
@@ -198,9 +193,12 @@ impl ProxyFile {
                 "the proxy's host in the routes of remoting clients"
             }
             INNER_KEY if !text.is_empty() => {
-                let inner = InnerCredentials::parse(text);
-                let inner = inner.ok_or("it must be a JSON object with accessKey and secretKey")?;
-                self.options.inner = Some(inner);
+                let [access_key, secret_key] =
+                    lenient_json::credentials(text, ["accessKey", "secretKey"])?;
+                self.options.inner = Some(InnerCredentials {
+                    access_key,
+                    secret_key,
+                });
                 "the proxy's own user at the brokers"
             }
             SIGNING_KEY if is_on(text)? && self.options.inner.is_none() => {
@@ -273,6 +271,7 @@ fn ports_are_taken_and_no_safeguard_is_dropped() {
     assert!(!format!("{file:?}").contains("sesame"));
     let file = read("{\n// Taken.\nGrpc_Server_Port: 9081, 'enableAcl': 'Y',\n}").unwrap();
     assert!(file.grpc_port == Some(9081) && file.options.needs_permissions);
+    assert!(read("{namesrvAddr: null}").unwrap().name_servers.is_empty());
     read(r#"{"aclEnable": 0, "colour": 1, "tlsTestModeEnable": "TRUE"}"#).unwrap();
     read(r#"{"enableACL": true, "enableACL": true, "a": 1, "a": {"colour": 2}}"#).unwrap();
     for (text, error) in [
