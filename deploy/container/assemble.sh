@@ -85,6 +85,10 @@ contents() {
         # Its chart runs `./mqbroker` in the working directory, without the entry point.
         link "/usr/bin/$name" "./$name"
     done
+    # Set-ups edit these or mount their own, for Java's heap. A mount would replace the target of a link.
+    for name in play.sh runbroker.sh runserver.sh; do
+        install -m 755 "$sources/bin/rocketmq-script" "$rocketmq_home/bin/$name"
+    done
     for last in $rocketmq_releases; do
         for number in $(seq 0 "${last##*.}"); do
             link ../../$rocketmq_home "home/rocketmq/rocketmq-${last%.*}.$number"

@@ -13,6 +13,7 @@ fi
 case "${NODE_ROLE:-} ${1:-}" in
     "nameserver "* | *" nameserver") set -- mqnamesrv "${@:2}" ;;
     "broker "* | *" broker") set -- mqbroker "${@:2}" ;;
+    "controller "* | *" controller") set -- mqcontroller "${@:2}" ;;
 esac
 if [ "$*" = serve ] && [ -z "${TROIKA_USER:-}${TROIKA__ROCKETMQ__FILE:-}" ]; then
     if [ -f /etc/rocketmq/broker.conf ]; then
@@ -31,7 +32,7 @@ for conf in /opt/*activemq*/conf /usr/local/*activemq*/conf; do
 done
 
 # RocketMQ's images work in its folder of scripts.
-if [ "$PWD" = / ] && [[ " $*" == *[\ \;]./mq* || "$*" == *../conf/* ]]; then
+if [ "$PWD" = / ] && [[ " $*" == *[\ \;]@(./mq|?(./)@(play|runbroker|runserver).sh)* || "$*" == *../conf/* ]]; then
     cd "${ROCKETMQ_HOME:-}/bin" || exit
 fi
 

@@ -49,8 +49,8 @@ impl AdminClient {
     /// `option` is the value of `-n`.
     pub fn new(option: Option<String>) -> Result<AdminClient, String> {
         let has_option = option.is_some();
-        let list = option.or_else(|| env::var("NAMESRV_ADDR").ok());
-        let name_servers = name_servers(&list.unwrap_or_default());
+        let list = option.unwrap_or_else(config::foreign::rocketmq::default_name_servers);
+        let name_servers = name_servers(&list);
         let mut unconnected = RemotingClient::new(Version::V5_3_3);
         if let Some((access_key, secret_key)) = read_keys()? {
             unconnected.sign_with(&access_key, &secret_key.0);

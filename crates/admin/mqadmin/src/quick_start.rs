@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::thread;
 use std::time::Duration;
 
+use config::foreign::rocketmq::NAME_SERVERS_OPTION;
 use remoting::message::properties::name;
 use terminal::say::say;
 
@@ -29,6 +30,15 @@ pub fn run(words: &[String]) -> ExitCode {
     let usage = format!(
         "NAMESRV_ADDR=HOST:PORT tools.sh CLASS\n\nClasses:\n  {PRODUCER}\n  {CONSUMER}\n  {ADMIN}"
     );
+    let count = words.iter().take_while(|word| is_java_option(word)).count();
+    let (options, words) = words.split_at(count);
+    for option in options
+        .iter()
+        .filter(|it| !it.starts_with(NAME_SERVERS_OPTION))
+    {
+        let name = option.split('=').next().unwrap_or_default();
+        warn(&format!("{name} is without effect: Troika has no Java"));
+    }
     // Scripts with Windows line ends work with Apache's, too.
     let done = match Vec::from_iter(words.iter().map(|word| word.trim()))[..] {
         [ADMIN, ..] => return crate::run(&words[1..]),
@@ -47,6 +57,13 @@ pub fn run(words: &[String]) -> ExitCode {
         )),
     };
     exit_code("tools.sh", done)
+}
+
+/// An option for TLS is none: it is refused, and not left out.
+fn is_java_option(word: &str) -> bool {
+    (word.starts_with("-D") && !word.starts_with("-Dtls."))
+        || word.starts_with("-X")
+        || word == "-server"
 }
 
 fn client() -> Result<AdminClient, String> {

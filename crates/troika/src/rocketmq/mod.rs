@@ -25,6 +25,7 @@ use terminal::say::{print, say};
 
 use crate::running::{self, RunningMark};
 use crate::serve::{ForgetOption, ServeOptions};
+use proxy_command::MqproxyMode;
 pub use proxy_command::{MqproxyOptions, run as run_proxy};
 
 const CONTROLLER_COMMAND: &str = "mqcontroller";
@@ -60,9 +61,14 @@ pub struct MqbrokerOptions {
     /// Written -pc: the proxy's file [default: conf/rmq-proxy.json in ROCKETMQ_HOME, if it exists]
     #[arg(long = "proxyConfigPath", value_name = "FILE")]
     proxy_file: Option<PathBuf>,
-    /// Without effect, as in RocketMQ, although many guides have them
-    #[arg(hide = true)]
-    assignments: Vec<String>,
+    /// Written -pm. RocketMQ's script passes it to the proxy
+    #[arg(
+        long = "proxyMode",
+        hide = true,
+        ignore_case = true,
+        requires = "enable_proxy"
+    )]
+    mode: Option<MqproxyMode>,
     #[command(flatten)]
     script: MqScriptOptions,
 }
@@ -98,7 +104,12 @@ pub struct MqcontrollerOptions {
 #[derive(Args)]
 struct MqScriptOptions {
     /// RocketMQ's configuration file
-    #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+    #[arg(
+        short = 'c',
+        long = "configFile",
+        alias = "brokerConfigPath",
+        value_name = "FILE"
+    )]
     file: Option<PathBuf>,
     /// Print the settings under RocketMQ's names, and start nothing; also written -m
     #[arg(
@@ -108,6 +119,9 @@ struct MqScriptOptions {
         alias = "printImportantConfig"
     )]
     prints: bool,
+    /// Without effect, as in RocketMQ, although many guides have them
+    #[arg(hide = true)]
+    words: Vec<String>,
     #[command(flatten)]
     serve: ServeOptions,
 }
@@ -126,6 +140,9 @@ enum MqshutdownTarget {
     Namesrv,
     Proxy,
     Controller,
+    /// Troika has none
+    #[value(name = "brokerContainer", hide = true)]
+    BrokerContainer,
 }
 
 /// The folder in which the processes of a command mark themselves.
@@ -158,6 +175,9 @@ pub fn broker(mut options: MqbrokerOptions) -> Result<(), String> {
     if options.proxy_file.is_some() && !options.enable_proxy {
         return Err("-pc is refused without --enable-proxy".into());
     }
+    if options.mode == Some(MqproxyMode::Cluster) {
+        return Err("-pm cluster starts no broker; run mqproxy for that".into());
+    }
     let mut proxy_file = ProxyFile::default();
     if options.enable_proxy {
         (_, proxy_file) = proxy_command::read_file(options.proxy_file.as_deref())?;
@@ -169,11 +189,6 @@ pub fn broker(mut options: MqbrokerOptions) -> Result<(), String> {
         }
     }
     let port = proxy_command::grpc_port(&proxy_file, &options.script.serve)?;
-    if let Some(word) = options.assignments.iter().find(|it| !it.contains('=')) {
-        return Err(format!(
-            "unexpected argument {word:?}; a file is named with -c"
-        ));
-    }
     let split = |source: &str, list: &str| {
         rocketmq::name_servers(list).map_err(|why| format!("{source}: {why}"))
     };
@@ -185,9 +200,7 @@ pub fn broker(mut options: MqbrokerOptions) -> Result<(), String> {
         key: "rocketmq.name_servers",
         value: list.into(),
     });
-    let variable = std::env::var("NAMESRV_ADDR")
-        .ok()
-        .filter(|_| flag.is_none());
+    let variable = flag.is_none().then(rocketmq::default_name_servers);
     let launch = RocketmqLaunch {
         name_servers: match proxy_file.name_servers.is_empty() {
             true => split("NAMESRV_ADDR", &variable.unwrap_or_default())?,
@@ -200,18 +213,15 @@ pub fn broker(mut options: MqbrokerOptions) -> Result<(), String> {
     };
     let mut config = options.script.load(launch, flag.into_iter().chain(port))?;
     config.foreign.keys.extend(proxy_file.keys);
-    for assignment in &options.assignments {
-        let key = assignment.split('=').next().unwrap_or_default();
-        config.warnings.push(format!(
-            "{key} on the command line is without effect, as in RocketMQ; write it into the file of -c"
-        ));
-    }
     if config.rocketmq.name_servers.is_empty() {
         config.warnings.push(
             "no name server is named by -n, namesrvAddr or NAMESRV_ADDR; clients can use the broker's port as one"
                 .into(),
         );
     }
+    // In RocketMQ, such a broker runs within the proxy.
+    let is_proxy = options.enable_proxy && !options.script.prints;
+    let _mark = is_proxy.then(|| RunningMark::set(&marks(PROXY_COMMAND)));
     options.script.run(RocketmqPart::Broker, config)
 }
 
@@ -243,6 +253,7 @@ pub fn controller(options: MqcontrollerOptions) -> Result<(), String> {
     let script = MqScriptOptions {
         file: options.file,
         prints: false,
+        words: Vec::new(),
         serve: ServeOptions::default(),
     };
     let mut config = script.load(script.launch(RocketmqPart::NameServer), [port])?;
@@ -296,6 +307,19 @@ impl MqScriptOptions {
         let mut config = ServerConfig::load_as_rocketmq(launch, file, environment, flags)
             .map_err(|error| error.to_string())?;
         config.forgets_settings = self.serve.forget.forget_settings;
+        for word in &self.words {
+            // A file that is left out may demand credentials.
+            let is_path = word.contains(['.', '/']) && !word.contains(['=', ':']);
+            if is_path || Path::new(word).is_file() {
+                return Err(format!(
+                    "unexpected argument {word:?}; a file is named with -c"
+                ));
+            }
+            let key = word.split('=').next().unwrap_or_default();
+            config.warnings.push(format!(
+                "{key} on the command line is without effect, as in RocketMQ; write it into the file of -c"
+            ));
+        }
         Ok(config)
     }
 
@@ -404,6 +428,7 @@ pub fn shut_down(options: &MqshutdownOptions) -> Result<ExitCode, String> {
         MqshutdownTarget::Namesrv => RocketmqPart::NameServer.command(),
         MqshutdownTarget::Proxy => PROXY_COMMAND,
         MqshutdownTarget::Controller => CONTROLLER_COMMAND,
+        MqshutdownTarget::BrokerContainer => "broker container",
     };
     let processes = running::processes(&marks(name))
         .map_err(|error| format!("cannot look for {name}: {error}"))?;

@@ -42,12 +42,14 @@ pub struct MqproxyOptions {
     /// Written -bc: the broker's file, for the local mode
     #[arg(long = "brokerConfigPath", value_name = "FILE")]
     broker_file: Option<PathBuf>,
+    #[arg(hide = true)]
+    words: Vec<String>,
     #[command(flatten)]
     serve: ServeOptions,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum MqproxyMode {
+pub(super) enum MqproxyMode {
     /// Apart from the broker
     Cluster,
     /// The same as `mqbroker --enable-proxy`
@@ -85,6 +87,7 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
     let mut script = MqScriptOptions {
         file: None,
         prints: false,
+        words: options.words,
         serve: options.serve,
     };
     if options
@@ -96,7 +99,7 @@ pub fn run(options: MqproxyOptions) -> Result<(), String> {
             name_servers: options.name_servers,
             enable_proxy: true,
             proxy_file: path,
-            assignments: Vec::new(),
+            mode: None,
             script,
         });
     }
@@ -163,7 +166,7 @@ fn name_servers(option: Option<String>, file: &ProxyFile) -> Result<Vec<String>,
     let list = match option {
         Some(list) => rocketmq::name_servers(&list).map_err(|why| format!("-n: {why}"))?,
         None if !file.name_servers.is_empty() => file.name_servers.clone(),
-        None => rocketmq::name_servers(&std::env::var("NAMESRV_ADDR").unwrap_or_default())
+        None => rocketmq::name_servers(&rocketmq::default_name_servers())
             .map_err(|why| format!("NAMESRV_ADDR: {why}"))?,
     };
     match list.is_empty() {

@@ -195,14 +195,14 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
         (1, "No mqbroker running.\n".into())
     );
     let (code, said) = home.run("mqshutdown proxy");
-    assert!(
-        code == 1 && said.starts_with("No mqproxy running."),
-        "{said}"
-    );
-    let (code, said) = home.run("mqshutdown broker");
-    for broker in [&mut first, &mut second] {
+    assert!(code == 0 && said.lines().count() == 2, "{said}");
+    let of_broker = home.run("mqshutdown broker");
+    for (broker, name, (code, said)) in [
+        (&mut first, "mqbroker", of_broker),
+        (&mut second, "mqproxy", (code, said)),
+    ] {
         let line = format!(
-            "Send shutdown request to mqbroker({}) OK",
+            "Send shutdown request to {name}({}) OK",
             broker.process.id()
         );
         assert!(code == 0 && said.contains(&line), "{said}");
@@ -236,6 +236,11 @@ fn settings_are_printed_and_mistakes_start_nothing() {
         home.run("mqnamesrv -p"),
         (0, "listenPort=9876\norderMessageEnable=false\n".into())
     );
+    let mut command = home.command("mqbroker -p --enable-proxy -pm local &");
+    command.env("NAMESRV_ADDR", "variable:1");
+    command.env("JAVA_OPT_EXT", "-Xmx1g -Drocketmq.namesrv.addr=java:1");
+    let said = String::from_utf8(command.output().unwrap().stdout).unwrap();
+    assert!(said.contains("\nnamesrvAddr=java:1\n"), "{said}");
     home.write("slave.conf", "brokerRole=SLAVE");
     for (words, error) in [
         ("-c slave.conf", "a slave cannot find its master"),

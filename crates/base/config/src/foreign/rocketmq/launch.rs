@@ -12,6 +12,7 @@ use crate::{ListenerName, ListenersConfig};
 
 /// The name of the proxy's script.
 pub const PROXY_COMMAND: &str = "mqproxy";
+pub const NAME_SERVERS_OPTION: &str = "-Drocketmq.namesrv.addr=";
 /// A broker's console is this far above its port. So each broker of a machine has one, and 15672 stays free for
 /// RabbitMQ or `troika serve`.
 const CONSOLE_DISTANCE: u16 = 5000;
@@ -24,7 +25,7 @@ pub struct RocketmqLaunch {
     pub part: RocketmqPart,
     /// The option `-c`.
     pub file: Option<PathBuf>,
-    /// `NAMESRV_ADDR`.
+    /// See [`default_name_servers`].
     pub name_servers: Vec<String>,
     /// The option `--enable-proxy`. With a name server, this is `mqproxy`: it has no broker either.
     pub has_proxy: bool,
@@ -57,6 +58,23 @@ pub fn installed_file(name: &str) -> Option<PathBuf> {
     let home = variable("RMQ_PROXY_HOME").or_else(|| variable("ROCKETMQ_HOME"));
     let home = home.map(PathBuf::from).or_else(above_script)?;
     Some(home.join("conf").join(name)).filter(|file| file.exists())
+}
+
+/// The list of name servers that applies without an option or a key. As in RocketMQ, Java's property comes before
+/// `NAMESRV_ADDR`. `tools.sh` takes that property as an argument, too.
+pub fn default_name_servers() -> String {
+    let options = ["JAVA_TOOL_OPTIONS", "JAVA_OPT", "JAVA_OPT_EXT"];
+    let options = options.into_iter().filter_map(std::env::var_os);
+    let options = options
+        .chain(std::env::args_os())
+        .filter_map(|it| it.into_string().ok());
+    let options = Vec::from_iter(options).join(" ");
+    let mut words = options.split_whitespace().rev();
+    let named = words.find_map(|word| word.strip_prefix(NAME_SERVERS_OPTION));
+    let named = named.map(|list| list.trim_matches(['"', '\'']).to_owned());
+    named
+        .or_else(|| std::env::var("NAMESRV_ADDR").ok())
+        .unwrap_or_default()
 }
 
 /// Splits RocketMQ's list of name servers.

@@ -48,7 +48,10 @@ pub use elections::controller_port;
 pub use file::find;
 pub(crate) use file::{decode, is_properties};
 pub use ignored::proxy_key_outcome;
-pub use launch::{PROXY_COMMAND, RocketmqLaunch, installed_file, name_servers, state_folder};
+pub use launch::{
+    NAME_SERVERS_OPTION, PROXY_COMMAND, RocketmqLaunch, default_name_servers, installed_file,
+    name_servers, state_folder,
+};
 pub use printed::properties;
 pub use proxy_file::{InnerCredentials, ProxyFile, ProxyOptions};
 pub use store::claim_store;
