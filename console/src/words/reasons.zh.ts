@@ -915,6 +915,8 @@ export const reasons: Record<string, string> = {
     '它有一项文件里没有的权限，只有管理员可以删除该权限',
   'only a policy can set it': '只能由策略设置',
   'its home, virtual host "{}", does not exist': '它的归属虚拟主机“{1}”不存在',
+  'too many policies change for too many queues to count the messages that they would drop; change fewer in one run':
+    '变更涉及的策略和队列太多，无法统计会丢弃的消息；请减少一次修改的策略数',
   'its group is held': '它的消费者组暂不删除',
   'it belongs to a migration': '它属于一次迁移',
   'the administrator who applies a file must stay one': '应用文件的管理员必须仍是管理员',

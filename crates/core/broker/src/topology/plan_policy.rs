@@ -18,6 +18,8 @@ use crate::refusal::Refusal;
 
 /// So many steps of patterns cost as much as looking at an object.
 const STEPS_PER_COST: u64 = 256;
+/// The steps for finding the name of a queue.
+const QUEUE_STEPS: u64 = 16;
 
 impl Topology {
     /// Those of all namespaces.
@@ -43,6 +45,28 @@ impl TopologyScope<'_> {
     /// The text with which the names begin that a policy matches.
     pub(crate) fn policy_prefix(self, layer: PolicyLayer, name: &str) -> Option<Arc<str>> {
         Some(Arc::clone(&self.policy(layer, name)?.prefix))
+    }
+
+    /// The queues whose names a policy matches. Adds the work to `steps`, and ends early once they exceed `steps_max`.
+    pub fn queues_matching(
+        &self,
+        policy: &Policy,
+        steps: &mut u64,
+        steps_max: u64,
+    ) -> Vec<QueueId> {
+        let (mut found, topology) = (Vec::new(), self.topology);
+        for target in self.targets_with_prefix(&policy.prefix, None) {
+            let (BindingTarget::Queue(id), true) = (target, *steps <= steps_max) else {
+                break;
+            };
+            let mut spent = QUEUE_STEPS;
+            let name = topology.queue_by_id(id).map(|it| &it.spec.name);
+            if name.is_some_and(|it| policy.matches(it, &mut spent, topology.exhaustions())) {
+                found.push(id);
+            }
+            *steps += spent;
+        }
+        found
     }
 
     pub(super) fn plan_set_policy(&self, spec: &PolicySpec) -> Result<TopologyPlan, Refusal> {

@@ -323,11 +323,7 @@ impl TopologyScope<'_> {
     }
 
     /// Adds the steps of the patterns to `steps`.
-    pub(super) fn match_queue(
-        &self,
-        spec: &QueueSpec,
-        steps: &mut u64,
-    ) -> Option<Box<QueuePolicies>> {
+    pub fn match_queue(&self, spec: &QueueSpec, steps: &mut u64) -> Option<Box<QueuePolicies>> {
         if spec.name.is_empty() || spec.made_by_broker {
             return None;
         }

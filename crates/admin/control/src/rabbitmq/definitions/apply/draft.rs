@@ -1,12 +1,12 @@
 //! The steps that make a topology match a file. They are tried on a copy.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::definitions_plan::{ApplyOptions, FieldChange, PlanAction, PlanStep};
 use broker::id::{NamespaceId, QueueId};
 use broker::topology::{
-    NamespaceAccess, PolicyLayer, QueueOptions, Topology, TopologyChange, TopologyScope,
+    NamespaceAccess, PolicyLayer, PolicySpec, QueueOptions, Topology, TopologyChange, TopologyScope,
 };
 use declarations::predeclared::is_reserved_name;
 use declarations::rocketmq::acl_decision::is_administrator;
@@ -35,6 +35,13 @@ const SECRETS: [&str; 4] = [
 ];
 const NOT_COMPARED: &str =
     "its secrets were not compared, and stay as they are: that needs the right to change it";
+/// The work of finding the queues that a plan changes, in steps of patterns. It takes a few seconds, in which other
+/// changes of definitions wait.
+const STEPS_MAX: u64 = if cfg!(test) { 1 << 22 } else { 1 << 29 };
+/// A further question about the same queue takes memory, and a request to the event loop.
+const QUESTION_STEPS: u64 = 1 << 14;
+const TOO_COSTLY: &str = "too many policies change for too many queues to count the messages that they would drop; \
+     change fewer in one run";
 
 pub(super) struct Step {
     pub key: DefinedKey,
@@ -187,6 +194,8 @@ pub(super) struct Draft<'a> {
     pub dropped: Vec<(DefinedKey, Measure)>,
     /// The options in the last of these questions about each queue.
     measured: BTreeMap<QueueId, QueueOptions>,
+    /// The work for these questions, up to [`STEPS_MAX`].
+    spent_steps: u64,
 }
 
 impl<'a> Draft<'a> {
@@ -203,10 +212,10 @@ impl<'a> Draft<'a> {
             removed: Vec::new(),
             dropped: Vec::new(),
             measured: BTreeMap::new(),
+            spent_steps: 0,
         };
         draft.define_all();
         draft.pruned = draft.defined.clone();
-        draft.measure_queues(&draft.defined.clone());
         let removals = match planner.options.prune {
             true => prune::removals(&draft),
             false => Vec::new(),
@@ -216,11 +225,10 @@ impl<'a> Draft<'a> {
                 draft
                     .removed
                     .extend(prune::measure(before, &step.key).map(|it| (step.key.clone(), it)));
+                let old = draft.pruned.clone();
                 // `finish` reports a refusal.
                 _ = try_change(&mut draft.pruned, *namespace, change);
-                if matches!(change, TopologyChange::DeletePolicy { .. }) {
-                    draft.measure_queues(&draft.pruned.clone());
-                }
+                draft.measure_queues(&step.key, [&old, &draft.pruned.clone()], change);
             }
         }
         draft.removals = removals;
@@ -418,10 +426,9 @@ impl<'a> Draft<'a> {
             plan.change = None;
         }
         if let Some((namespace, change)) = &plan.change {
+            let old = self.defined.clone();
             try_change(&mut self.defined, *namespace, change)?;
-            if matches!(change, TopologyChange::SetPolicy(_)) {
-                self.measure_queues(&self.defined.clone());
-            }
+            self.measure_queues(key, [&old, &self.defined.clone()], change);
         }
         Ok(Some(plan))
     }
@@ -528,30 +535,57 @@ impl<'a> Draft<'a> {
     }
 
     /// Finds the queues that have other options after a step. A limit drops messages even if a later step ends it.
-    fn measure_queues(&mut self, after: &Topology) {
+    fn measure_queues(
+        &mut self,
+        step: &DefinedKey,
+        states: [&Topology; 2],
+        change: &TopologyChange,
+    ) {
         let before = self.before;
-        for namespace in self
-            .file
-            .vhosts
-            .iter()
-            .filter_map(|it| before.namespace(it))
-        {
-            let new = after.scope(namespace.id);
-            for queue in before.scope(namespace.id).queues() {
-                let spec = &new.queue(&queue.spec.name).unwrap_or(queue).spec;
-                let options = new
-                    .queue_policies(spec)
-                    .map_or_else(|| spec.options.clone(), |it| it.options);
-                if options != *queue.spec.effective_options()
-                    && self.measured.get(&queue.id) != Some(&options)
-                {
-                    self.measured.insert(queue.id, options.clone());
-                    let key =
-                        DefinedKey::named("queues", Some(&namespace.spec.name), &queue.spec.name);
-                    self.dropped
-                        .push((key, Measure::Options(queue.clone(), Box::new(options))));
+        let is_needless = self.planner.options.discard_messages || self.spent_steps > STEPS_MAX;
+        let Some(scope) = scope_of(before, step).filter(|_| !is_needless) else {
+            return;
+        };
+        let [old, new] = states.map(|it| it.scope(scope.namespace()));
+        let mut ids = BTreeSet::new();
+        match change {
+            TopologyChange::SetPolicy(PolicySpec { layer, name, .. })
+            | TopologyChange::DeletePolicy { layer, name } => {
+                let policies = [old, new].map(|it| it.policy(*layer, name));
+                if policies[0].map(|it| &it.spec) != policies[1].map(|it| &it.spec) {
+                    for policy in policies.into_iter().flatten() {
+                        ids.extend(scope.queues_matching(policy, &mut self.spent_steps, STEPS_MAX));
+                    }
                 }
             }
+            TopologyChange::ConfigureQueue(spec) => {
+                ids.extend(scope.queue(&spec.name).map(|it| it.id))
+            }
+            _ => {}
+        }
+        for queue in ids.into_iter().filter_map(|id| before.queue_by_id(id)) {
+            if self.spent_steps > STEPS_MAX {
+                break;
+            }
+            let (spec, mut spent) = (&new.queue(&queue.spec.name).unwrap_or(queue).spec, 0);
+            let policies = new.match_queue(spec, &mut spent);
+            let options = policies.map_or_else(|| spec.options.clone(), |it| it.options);
+            if options != *queue.spec.effective_options()
+                && self.measured.get(&queue.id) != Some(&options)
+            {
+                if self.measured.insert(queue.id, options.clone()).is_some() {
+                    spent += QUESTION_STEPS;
+                }
+                let key = DefinedKey::named("queues", step.vhost.as_deref(), &queue.spec.name);
+                self.dropped
+                    .push((key, Measure::Options(queue.clone(), Box::new(options))));
+            }
+            self.spent_steps += spent;
+        }
+        if self.spent_steps > STEPS_MAX {
+            self.dropped.clear();
+            self.steps
+                .push(Step::new(PlanAction::Refuse, step.clone(), TOO_COSTLY));
         }
     }
 

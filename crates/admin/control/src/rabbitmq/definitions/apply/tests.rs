@@ -504,3 +504,27 @@ fn the_last_administrator_stays() {
     let (_, steps) = apply(&mut topology, &file(json!([{"name": "two"}])), PRUNE, &[]);
     assert_eq!(titles(&steps), ["refuse users two"]);
 }
+
+#[test]
+fn the_work_for_policies_times_queues_has_a_limit() {
+    let mut topology = started();
+    let queues = (0..40).map(|it| json!({"vhost": "/", "name": format!("q{it}")}));
+    let file = json!({"queues": Vec::from_iter(queues)});
+    apply(&mut topology, &file, ApplyOptions::default(), &[]);
+    let policies = |first: i64| {
+        let policies = (0..20).map(|it| {
+            let (name, keys) = (format!("p{it}"), json!({"max-length": it + 1}));
+            json!({"vhost": "/", "name": name, "pattern": "^q", "priority": first - it, "definition": keys})
+        });
+        json!({"policies": Vec::from_iter(policies)})
+    };
+    let (outcome, _) = apply(&mut topology, &policies(200), ApplyOptions::default(), &[]);
+    assert_eq!(outcome, ApplyOutcome::Drift);
+    // Each step uncovers the next policy for all queues.
+    let (outcome, steps) = apply(&mut topology, &policies(100), ApplyOptions::default(), &[]);
+    assert_eq!(outcome, ApplyOutcome::Refused);
+    let costly = steps
+        .iter()
+        .filter(|it| it.reason.starts_with("too many policies"));
+    assert_eq!(costly.count(), 1);
+}
