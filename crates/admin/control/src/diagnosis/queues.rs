@@ -49,6 +49,8 @@ enum Trouble {
         held: u64,
         consumers: u32,
     },
+    /// Consumers could take more, but messages wait for the keys of those that they hold since this time.
+    KeysHeld(Millis),
     /// Many messages wait although there are so many consumers.
     Slow(u32),
     /// Many messages wait, because a policy allows only this many deliveries per second.
@@ -192,6 +194,7 @@ impl Trouble {
             Trouble::Undelivered
             | Trouble::Held(_)
             | Trouble::Hang { .. }
+            | Trouble::KeysHeld(_)
             | Trouble::Slow(_)
             | Trouble::RateReached(_)
             | Trouble::Unselected(_)
@@ -228,7 +231,7 @@ fn judge(report: &QueueReport, now: Millis, hang_since: Option<Millis>) -> Vec<(
         0 => Some(Trouble::NoConsumer),
         _ => backlog(report, hang_since),
     };
-    let is_told = matches!(&waiting, Some(Trouble::Hang { .. }));
+    let is_told = matches!(&waiting, Some(Trouble::Hang { .. } | Trouble::KeysHeld(_)));
     if let Some(held) = report.held
         && !is_told
         && now.since(held.since) >= HELD_MS_MIN
@@ -254,6 +257,7 @@ fn backlog(report: &QueueReport, hang_since: Option<Millis>) -> Option<Trouble> 
             held,
             consumers,
         }),
+        Some(since) if held > 0 && report.waits_for_keys => Some(Trouble::KeysHeld(since)),
         _ => (ready >= BACKLOG_MIN).then_some(Trouble::Slow(consumers)),
     }
 }
@@ -311,6 +315,13 @@ fn finding(
                 }
             };
             let text = format!("has {waiting}: {text}");
+            (FindingCode::NothingAcknowledged, text, Some(since))
+        }
+        Trouble::KeysHeld(since) => {
+            let text = format!(
+                "has {waiting}: under message-group-by, its consumers must acknowledge a message to get the next one \
+                 of its key, and they acknowledge nothing, perhaps until a batch is full"
+            );
             (FindingCode::NothingAcknowledged, text, Some(since))
         }
         Trouble::Slow(consumers) => {
@@ -531,5 +542,12 @@ mod tests {
             ..waiting
         };
         assert_eq!(hang(&idle), None, "the messages have just arrived");
+        let keyed = QueueReport {
+            waits_for_keys: true,
+            ..idle
+        };
+        let troubles = judge(&keyed, now, Some(since));
+        assert!(matches!(troubles[..], [(3, Trouble::KeysHeld(found))] if found == since));
+        assert!(judge(&keyed, now, None).is_empty(), "they acknowledge");
     }
 }

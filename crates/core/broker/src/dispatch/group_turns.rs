@@ -92,6 +92,11 @@ impl GroupTurns {
         ((self.keys.capacity() + self.offered.len()) * ENTRY_BYTES) as u64
     }
 
+    /// Whether messages are sorted, and all of them wait for their groups.
+    pub fn is_blocked(&self) -> bool {
+        self.offered.is_empty() && !self.runs.is_empty()
+    }
+
     /// Whether an offered message has a key.
     pub fn has_key(&self, position: Position) -> bool {
         self.keys.contains_key(&position)

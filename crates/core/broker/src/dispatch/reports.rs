@@ -40,6 +40,9 @@ impl Dispatch {
             counters,
             has_waiting_consumer: state
                 .is_some_and(|state| state.consumers.has_waiting_receivers()),
+            waits_for_keys: state
+                .and_then(|state| state.group_turns.as_deref())
+                .is_some_and(|turns| turns.is_blocked()),
             held: state.and_then(|state| state.leases.oldest()),
             overflow: state.and_then(|state| state.overflow.as_deref().copied()),
             dead_letter_loss: state.and_then(|state| state.dead_letter_loss.as_deref().copied()),

@@ -331,4 +331,5 @@ fn a_hot_key_stops_no_other_and_each_key_is_read_once() {
     }
     let reads = world.records.filter_reads.get();
     assert_eq!(reads as usize, MESSAGES + MESSAGES / 100);
+    assert!(world.node.queue_report(queue).unwrap().waits_for_keys);
 }
