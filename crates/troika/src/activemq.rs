@@ -142,6 +142,11 @@ pub fn run(options: &ActivemqOptions) -> Result<ExitCode, String> {
                 ));
             });
             let config = valid()?;
+            if installation::variable("ACTIVEMQ_USER").is_some()
+                && rustix::process::geteuid().is_root()
+            {
+                complain_plainly("ACTIVEMQ_USER is without effect; run the script as that user");
+            }
             let _pid_file = broker.write_pid_file(config);
             serve::serve_configured(config)?;
         }

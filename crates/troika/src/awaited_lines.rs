@@ -86,6 +86,14 @@ fn lines(
         lines.push(line(at, "AMQP", "RabbitMQ", &words));
         lines.push(line(at, "AMQP", "RabbitMQ", "Server startup complete"));
     }
+    if let Some(at) = find(&[ListenerName::ActivemqApi]) {
+        let words = format!("ActiveMQ WebConsole available at http://{at}/");
+        lines.push(line(at, "HTTP", "ActiveMQ", &words));
+    }
+    if let Some(at) = find(&[Openwire]).filter(|_| !is_artemis) {
+        let words = format!("Listening for connections at: tcp://{at}; Connector openwire started");
+        lines.push(line(at, "OpenWire", "ActiveMQ", &words));
+    }
     if let Some(at) = find(&[Openwire, Openwires]) {
         lines.push(if is_artemis {
             line(at, "OpenWire", "Artemis", "HTTP Server started")
@@ -116,7 +124,16 @@ mod tests {
                 false,
                 "started TLS (SSL) listener on [::]:5671, completed with 3 plugins., Server startup complete",
             ),
-            (Openwire, false, "Apache ActiveMQ started"),
+            (
+                Openwire,
+                false,
+                "Listening for connections at: tcp://0.0.0.0:5671; Connector openwire started, Apache ActiveMQ started",
+            ),
+            (
+                ListenerName::ActivemqApi,
+                false,
+                "ActiveMQ WebConsole available at http://0.0.0.0:5671/",
+            ),
             (Openwire, true, "HTTP Server started"),
         ] {
             // A listener may have several addresses.

@@ -32,6 +32,8 @@ section! {
         advisory_support: bool = true;
         /// Each message of a JMS or STOMP client gets its user's name as `JMSXUserID`.
         populate_user_id: bool;
+        /// Only the user who has begun an XA branch can join, recover and decide it, whatever rights others have.
+        scope_xa_by_user: bool;
         /// Over TLS, a JMS or STOMP client is the user of its certificate, or is refused. Its password does not count.
         certificate_only: bool;
         /// A single node [starts without](activemq-xml.md#a-start-without-messages) the queues, durable subscriptions

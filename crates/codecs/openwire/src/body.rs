@@ -85,10 +85,10 @@ impl Message<'_> {
     }
 }
 
-/// The text in the uncompressed content of a text message.
+/// The text in the uncompressed content of a text message. The C++ client writes standard UTF-8.
 pub fn decode_text(plain: &[u8]) -> Result<JavaStr<'_>, OpenwireMalformed> {
     let mut input = Input::new(plain);
-    let text = JavaStr::from_modified(input.sized_bytes()?)?;
+    let text = JavaStr::from_map(input.sized_bytes()?)?;
     match input.remaining() {
         0 => Ok(text),
         bytes => Err(OpenwireMalformed::Trailing { bytes }),

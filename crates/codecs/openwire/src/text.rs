@@ -32,7 +32,7 @@ impl<'a> JavaStr<'a> {
         }
     }
 
-    /// Checks a value of a map, which may be modified or standard UTF-8.
+    /// Checks a value of a map or the text of a message, which may be modified or standard UTF-8.
     pub(crate) fn from_map(bytes: &'a [u8]) -> Result<Self, OpenwireMalformed> {
         match std::str::from_utf8(bytes) {
             Ok(_) => Ok(Self(bytes)),

@@ -145,6 +145,27 @@ fn two_folders_run_beside_each_other_and_stop_alone() {
 }
 
 #[test]
+fn the_script_takes_properties_and_has_a_pid_file() {
+    let (folder, web) = (ActivemqFolder::new(0, 0), free_address());
+    folder.says(
+        &format!("start -Dflag -Djetty.port={}", web.port()),
+        0,
+        "runs as process",
+    );
+    assert!(accepts(web));
+    let file = folder.0.path().join("data/activemq.pid");
+    let process = fs::read_to_string(&file).unwrap();
+    folder.says(
+        "status",
+        0,
+        &format!("ActiveMQ is running (pid '{}')", process.trim()),
+    );
+    folder.says("kill", 0, "has stopped");
+    folder.says("status", 1, "ActiveMQ not running");
+    folder.says("purge orders", 1, "troika queue purge");
+}
+
+#[test]
 fn the_start_its_log_and_the_status_name_the_port_that_the_system_has_chosen() {
     let folder = ActivemqFolder::new(0, 0);
     let (_, started) = folder.run("start");

@@ -39,6 +39,24 @@ fn a_store_and_keys_without_effect_are_no_differences() {
 }
 
 #[test]
+fn a_database_needs_a_cluster_and_an_embedded_broker_cannot_switch() {
+    let xml = "<broker><persistenceAdapter><jdbcPersistenceAdapter dataSource='#db'><locker>\
+        <lease-database-locker/></locker></jdbcPersistenceAdapter></persistenceAdapter></broker>";
+    let files = [
+        ("activemq.xml", xml),
+        ("troika.toml", "cluster.nodes = ['a', 'b']"),
+    ];
+    check(&files[..1], [1, 1], &["two nodes in cluster.nodes"]);
+    check(&files, [0, 4], &["it is unused"]);
+    let xml = "<broker><transportConnectors><transportConnector uri='vm://a'/></transportConnectors></broker>";
+    check(
+        &[("activemq.xml", xml)],
+        [0, 1],
+        &["it cannot switch", "vm://"],
+    );
+}
+
+#[test]
 fn a_refused_key_or_a_broken_file_does_not_work() {
     check(
         &[("rabbitmq.conf", "auth_backends.1 = amqp")],

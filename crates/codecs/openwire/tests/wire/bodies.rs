@@ -318,3 +318,9 @@ fn bombs_stop_at_the_limit() {
         );
     }
 }
+
+#[test]
+fn a_text_may_be_in_standard_utf8() {
+    let plain = [&[0, 0, 0, 5][..], "a😀".as_bytes()].concat();
+    assert_eq!(decode_text(&plain).unwrap().to_str(), "a😀");
+}

@@ -38,7 +38,7 @@ use openwire::{
 
 use super::transactions::{OpenwireTransaction, OpenwireTransactions, not_started};
 use super::xa_acks::{BranchAcks, DetachedDeliveries};
-use super::xa_branches::EndedBranch;
+use super::xa_branches::{EndedBranch, is_in_scope};
 use super::xid::{branch_name, fingerprint, xid_of};
 use crate::consume::consumers::OpenwireConsumers;
 use crate::limits::TRANSACTION_BYTES_MAX;
@@ -568,6 +568,7 @@ impl OpenwireTransactions {
         let own = branches.iter().filter(|it| {
             (parts(&it.name).1).map_or(scope.vhost.is_default, |id| id == scope.client.namespace)
         });
+        let own = own.filter(|it| is_in_scope(&it.user, scope));
         let branches = &Vec::from_iter(own.cloned())[..];
         let (rights, cx) = (scope.client.rights(), &*scope.cx);
         if rights.must_wait(cx, |_| {

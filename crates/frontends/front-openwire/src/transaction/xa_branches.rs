@@ -42,9 +42,15 @@ pub(crate) struct EndedBranch {
     pub is_rollback_only: bool,
 }
 
+/// Whether the branches of `owner` exist for the user of the current connection. Its rights apply in addition.
+pub(super) fn is_in_scope(owner: &str, scope: &OpenwireScope<'_, '_>) -> bool {
+    !scope.shared.settings.openwire.scope_xa_by_user || *scope.client.user() == *owner
+}
+
 impl ActiveBranches {
     fn usable(&self, name: &str, scope: &OpenwireScope<'_, '_>) -> Option<&ActiveBranch> {
         let (rights, branch) = (scope.client.rights(), self.by_name.get(name));
+        let branch = branch.filter(|branch| is_in_scope(&branch.user, scope));
         branch.filter(|branch| rights.may_use_open_branch(&branch.user, scope.cx))
     }
 

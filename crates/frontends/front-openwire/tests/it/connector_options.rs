@@ -13,7 +13,7 @@ use testbed::openwire_client::{OpenwireTestClient, queue, settings};
 
 const PORT: u16 = 7;
 
-fn server(openwire: OpenwireConfig, activemq: ActivemqSettings) -> GatewayHarness {
+pub fn server(openwire: OpenwireConfig, activemq: ActivemqSettings) -> GatewayHarness {
     let settings = OpenwireSettings {
         openwire,
         ..settings()

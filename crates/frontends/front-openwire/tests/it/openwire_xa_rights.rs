@@ -22,7 +22,10 @@ fn grant(world: &mut GatewayHarness, configure: &str, read: &str) {
 
 /// Clients of `account`, and of `guest`, who has no rights.
 fn two_users() -> (GatewayHarness, [OpenwireTestClient; 2]) {
-    let mut world = harness();
+    two_users_of(harness())
+}
+
+fn two_users_of(mut world: GatewayHarness) -> (GatewayHarness, [OpenwireTestClient; 2]) {
     world.change(TopologyChange::SetUser(UserSpec::created("guest")));
     grant(&mut world, "", "");
     let clients =
@@ -32,7 +35,18 @@ fn two_users() -> (GatewayHarness, [OpenwireTestClient; 2]) {
 
 #[test]
 fn a_hidden_branch_is_like_an_unknown_one() {
-    let (mut world, [mut owner, mut other]) = two_users();
+    assert_hidden(two_users());
+    let scoped = settings::OpenwireConfig {
+        scope_xa_by_user: true,
+        ..Default::default()
+    };
+    let (mut world, clients) =
+        two_users_of(crate::connector_options::server(scoped, Default::default()));
+    grant(&mut world, ".*", ".*");
+    assert_hidden((world, clients));
+}
+
+fn assert_hidden((mut world, [mut owner, mut other]): (GatewayHarness, [OpenwireTestClient; 2])) {
     let answers = |world: &mut GatewayHarness, other: &mut OpenwireTestClient| {
         let steps = [
             Recover,

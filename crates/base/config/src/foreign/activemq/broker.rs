@@ -105,6 +105,13 @@ impl XmlTranslator<'_> {
         if self.value_or_omit(broker, "advisorySupport", Flag, key) == Some(false.into()) {
             self.set(key, false, broker);
         }
+        let key = "openwire.scope_xa_by_user";
+        if self
+            .flag(broker, "scopeXaTransactionsByUser", key)
+            .unwrap_or_else(|| self.is_since_6_4())
+        {
+            self.set(key, true, broker);
+        }
         let timeout = "activemq.offline_durable_subscriber_timeout";
         self.copy(broker, "offlineDurableSubscriberTimeout", Count, timeout);
     }

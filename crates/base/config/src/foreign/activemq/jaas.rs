@@ -209,6 +209,11 @@ impl XmlTranslator<'_> {
                 GROUPS_OPTION => files[1] = value.clone(),
                 "baseDir" => folder = self.placeholders.resolve(value)?.into(),
                 "debug" | "reload" | "decrypt" | "algorithm" => {}
+                "org.apache.activemq.jaas.properties.clientid" => {
+                    return Err(format!(
+                        "Troika does not restrict the client ids of a user; remove its option {option}"
+                    ));
+                }
                 _ => return Err(format!("Troika does not know its option {option}")),
             }
         }

@@ -302,10 +302,23 @@ impl XmlTranslator<'_> {
         let files = files.map_or(conf.join("jetty"), |it| self.folders.base.join(it));
         let path = conf.join(PROPERTIES_FILE);
         let place = path.display().to_string();
+        let of_system = |name: &str| {
+            let property = self.placeholders.of_system.get(name);
+            property
+                .map(|it| (it.value.clone(), it.place.clone()))
+                .filter(|it| !it.0.is_empty())
+        };
+        let (named_host, named_port) = (
+            of_system("jetty.host").map(|it| it.0),
+            of_system("jetty.port"),
+        );
         let found = match self.exists(&path).then(|| self.read_properties(&path)) {
             Some(Ok(found)) => found,
             Some(Err(why)) => return self.settings.note(&place, PROPERTIES_FILE, Refused(why)),
-            None => return,
+            None => {
+                (console.host, console.plain_port) = (named_host, named_port);
+                return;
+            }
         };
         self.check_jetty_properties(&place, &found);
         let get = |name: &str| Some((found.get(name)?.trim().to_owned(), place.clone()));
@@ -328,7 +341,10 @@ impl XmlTranslator<'_> {
         } else {
             "jetty.http.host"
         });
-        console.host = Some(host.unwrap_or_default().0);
+        let host = host.unwrap_or_default().0;
+        // ActiveMQ 6.3.1 ignores the property, so it opens the port further only in a folder of a later release.
+        let named_host = named_host.filter(|_| is_open_host(&host) || self.is_since_6_4());
+        console.host = Some(named_host.unwrap_or(host));
         for name in list("jettyXmlFiles")
             .chain(list("jettyExtraXmlFiles"))
             .take(FILES_MAX)

@@ -28,7 +28,7 @@ pub(super) struct Placeholders<'a> {
     pub unknown_data: Option<String>,
     /// For system properties and variables.
     first_encryptor: Option<SharedEncryptor>,
-    scripts: [PathBuf; 2],
+    scripts: Vec<PathBuf>,
     surroundings: XmlSurroundings<'a>,
     work_bytes: Cell<usize>,
     iterations: Cell<u32>,
@@ -56,7 +56,16 @@ impl<'a> Placeholders<'a> {
             "ACTIVEMQ_SSL_OPTS",
             super::ARGUMENTS_VARIABLE,
         ];
-        let mut of_system = system_properties(&scripts, &variables, surroundings.read, &variable);
+        // ActiveMQ's script prefers the first of these to those in `bin`. They do not move the data of earlier releases.
+        let in_home =
+            (surroundings.variable)("HOME").map(|it| PathBuf::from(it).join(".activemqrc"));
+        let mut outer = [PathBuf::from("/etc/default/activemq")]
+            .into_iter()
+            .chain(in_home);
+        let outer = outer.find(|it| (surroundings.read)(it).is_ok());
+        let with_outer = Vec::from_iter(scripts.iter().cloned().chain(outer));
+        let mut of_system =
+            system_properties(&with_outer, &variables, surroundings.read, &variable);
         // As in ActiveMQ's script, an assignment there overrides the environment.
         let data = script_variable(&scripts, "ACTIVEMQ_DATA", surroundings.read, &variable);
         let any_value = |name: &str| variable(name).or(Some(name.into()));
@@ -84,7 +93,7 @@ impl<'a> Placeholders<'a> {
             of_system,
             unknown_data,
             first_encryptor: None,
-            scripts,
+            scripts: with_outer,
             surroundings,
             work_bytes: Cell::new(0),
             iterations: Cell::new(0),

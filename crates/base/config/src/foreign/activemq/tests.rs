@@ -482,14 +482,14 @@ fn a_value_that_only_the_settings_refuse_has_its_place() {
     let path = dir.path().join("activemq.xml");
     std::fs::write(
         &path,
-        "<broker><destinations>\n<queue physicalName='a.>'/></destinations></broker>",
+        "<broker><destinations>\n<queue physicalName='amq.a'/></destinations></broker>",
     )
     .unwrap();
     let text = ServerConfig::load(Some(&path), [], [])
         .unwrap_err()
         .to_string();
     assert!(
-        text.contains("\"a.>\" has a wildcard") && text.ends_with("activemq.xml:2"),
+        text.contains("\"amq.a\" is reserved") && text.ends_with("activemq.xml:2"),
         "{text}"
     );
 }

@@ -263,6 +263,11 @@ impl<'a> XmlTranslator<'a> {
         read
     }
 
+    /// Whether the folder has a file that came with ActiveMQ 6.4.
+    pub fn is_since_6_4(&self) -> bool {
+        self.exists(&self.folders.conf.join("clientids.properties"))
+    }
+
     /// Also if it cannot be read.
     pub fn exists(&self, path: &Path) -> bool {
         let read = self.read_counted(path);

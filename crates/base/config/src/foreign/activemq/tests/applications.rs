@@ -334,3 +334,24 @@ fn what_a_start_script_says_in_vain_is_named() {
         assert_eq!(Vec::from_iter(lost.map(|it| &*it.key)), expected);
     }
 }
+
+#[test]
+fn advisory_topics_and_patterns_need_no_declaration() {
+    let xml = "<broker><destinations><topic physicalName='ActiveMQ.Advisory.Connection'/>\
+        <topic physicalName='a,ActiveMQ.Advisory.Queue,b.>'/></destinations></broker>";
+    assert_eq!(config(xml, &[]).activemq.topics, ["a"]);
+}
+
+#[test]
+fn xa_branches_are_their_users_own_as_in_the_release_of_the_folder() {
+    let newer = [("clientids.properties", "")];
+    for (attribute, files, expected) in [
+        ("", &[][..], false),
+        ("", &newer[..], true),
+        ("scopeXaTransactionsByUser='true'", &[][..], true),
+        ("scopeXaTransactionsByUser='false'", &newer[..], false),
+    ] {
+        let found = config(&format!("<broker {attribute}/>"), files);
+        assert_eq!(found.openwire.scope_xa_by_user, expected, "{attribute}");
+    }
+}

@@ -412,3 +412,29 @@ fn a_console_without_a_login_needs_none_unless_the_broker_is_secured() {
         );
     }
 }
+
+#[test]
+fn without_its_file_of_users_the_console_has_the_shipped_one_only_in_a_container() {
+    let of_image =
+        include_str!("../../../../../../../deploy/container/files/activemq/login.config");
+    let (_, own) = of_image.split_once('\n').unwrap();
+    let jaas = "<beans><bean class='x.JAASLoginService'><property name='loginModuleName' value='activemq'/></bean>\
+        <bean class='x.Constraint'><property name='roles' value='admins'/></bean></beans>";
+    for (login, jetty, groups, has_defaults) in [
+        (own, "other.xml", "admins=admin", true),
+        (of_image, "jetty.xml", "admins=admin", true),
+        (of_image, "jetty.xml", "admins=bob", false),
+        (own, "jetty.xml", "admins=admin", false),
+    ] {
+        let files = [
+            ("login.config", login),
+            (jetty, jaas),
+            ("groups.properties", groups),
+        ];
+        assert_eq!(
+            config(XML, &files).access.default_users,
+            has_defaults,
+            "{files:?}"
+        );
+    }
+}

@@ -10,8 +10,8 @@ const SCHEMAS: [(&str, usize); 2] = [
         149,
     ),
     (
-        include_str!("../../../../tests/names/activemq-6.3.txt"),
-        146,
+        include_str!("../../../../tests/names/activemq-6.4.txt"),
+        152,
     ),
 ];
 
