@@ -56,7 +56,7 @@ impl<'a> Placeholders<'a> {
             "ACTIVEMQ_SSL_OPTS",
             super::ARGUMENTS_VARIABLE,
         ];
-        // ActiveMQ's script prefers the first of these to those in `bin`. They do not move the data of earlier releases.
+        // ActiveMQ's script prefers the first of these to those in `bin`. They must not move existing data.
         let in_home =
             (surroundings.variable)("HOME").map(|it| PathBuf::from(it).join(".activemqrc"));
         let mut outer = [PathBuf::from("/etc/default/activemq")]
