@@ -348,7 +348,7 @@
         <dependency>
           <groupId>org.apache.activemq</groupId>
           <artifactId>activemq-client</artifactId>
-          <version>6.1.8</version>
+          <version>6.4.1</version>
         </dependency>
       </dependencies>
     </profile>
