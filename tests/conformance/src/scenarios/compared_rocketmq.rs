@@ -144,7 +144,7 @@ pub const GROUPS: &[RocketmqGroup] = &[
                 Java,
                 "rocketmq5.GrpcLite",
                 "rocketmq-grpc",
-                &["expiry=true"],
+                &["expiry=true", "simple=false"],
             ),
             (Go, "rocketmq_lite_go", crate::toolchain::GO_ROCKETMQ5, &[]),
         ],

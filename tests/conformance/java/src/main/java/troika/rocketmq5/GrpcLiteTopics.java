@@ -2,6 +2,7 @@ package troika.rocketmq5;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -15,8 +16,10 @@ import org.apache.rocketmq.client.apis.ClientException;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResultSuspend;
 import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
+import org.apache.rocketmq.client.apis.consumer.LiteSimpleConsumer;
 import org.apache.rocketmq.client.apis.consumer.MessageListener;
 import org.apache.rocketmq.client.apis.consumer.OffsetOption;
+import org.apache.rocketmq.client.apis.message.MessageView;
 import org.apache.rocketmq.client.apis.producer.SendReceipt;
 import org.apache.rocketmq.remoting.protocol.subscription.SubscriptionGroupConfig;
 
@@ -120,6 +123,33 @@ final class GrpcLiteTopics {
     send(text);
     g.s.await(text + " of " + topic, () -> reader.seen.contains(text));
     reader.close();
+  }
+
+  /** The first message is given back once, and holds back the second until it is acknowledged. */
+  static void simple(Grpc g) throws Exception {
+    GrpcLiteTopics test = ordered(g, "LiteSimple");
+    test.send("other0", "a0", "a1");
+    try (LiteSimpleConsumer consumer = Grpc.CLIENTS.newLiteSimpleConsumerBuilder()
+        .setClientConfiguration(g.configuration)
+        .setConsumerGroup(Grpc.group(test.topic))
+        .bindTopic(test.topic)
+        .setAwaitDuration(Duration.ofSeconds(1))
+        .build()) {
+      consumer.subscribeLite("a");
+      List<String> seen = new ArrayList<>();
+      g.s.await("three deliveries of " + test.topic, () -> {
+        for (MessageView message : consumer.receive(1, Grpc.LONG)) {
+          seen.add(Grpc.text(message));
+          if (seen.size() == 1) {
+            consumer.changeInvisibleDuration(message, Duration.ofMillis(100));
+          } else {
+            consumer.ack(message);
+          }
+        }
+        return seen.size() >= 3;
+      });
+      g.s.equal(List.of("a0", "a0", "a1"), seen, "the messages of " + test.topic);
+    }
   }
 
   private void order() throws Exception {
