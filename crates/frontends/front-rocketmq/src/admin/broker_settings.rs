@@ -14,6 +14,25 @@ use crate::coordinator::creation::RequestError;
 use crate::produce::storing::REGION;
 use crate::tools;
 
+/// The switches of Apache's broker that are always on here.
+const ALWAYS_ON: &str = "brokerTopicEnable checkTransactionMessageEnable clusterTopicEnable enableLmqQuota \
+    enablePropertyFilter litePullMessageEnable longPollingEnable messageIndexEnable notifyConsumerIdsChangedEnable \
+    recallMessageEnable timerWheelEnable traceOn traceTopicEnable";
+const ALWAYS_OFF: &str = "disableConsumeIfConsumerReadSlowly duplicationEnable fetchNameSrvAddrByDnsLookup \
+    fetchNamesrvAddrByAddressServer isBrokerContainer isInBrokerContainer rejectPullConsumerEnable \
+    rejectTransactionMessage timerStopDequeue timerStopEnqueue";
+/// The other keys that have one value.
+const CONSTANTS: [(&str, &str); 8] = [
+    ("defaultMessageRequestMode", "PULL"),
+    ("filterServerNums", "0"),
+    ("flushDiskType", "SYNC_FLUSH"),
+    ("maxTopicLength", "127"),
+    ("msgTraceTopicName", topic::TRACE),
+    ("regionId", REGION),
+    ("startAcceptSendRequestTimeStamp", "0"),
+    ("timerPrecisionMs", "1000"),
+];
+
 /// Request 26: the settings as Java properties, sorted by name.
 pub fn broker_settings(
     request: &Request<'_>,
@@ -37,7 +56,7 @@ pub fn broker_properties(
     caller: &RocketmqCaller,
     shared: &RocketmqCoordinator,
 ) -> BTreeMap<&'static str, String> {
-    let settings = &shared.settings;
+    let (settings, table) = (&shared.settings, &shared.settings.rocketmq);
     let cleaning = settings.disk_cleaning_percent;
     let name = shared.groups.name_for(caller.identity.peer());
     let mut properties = BTreeMap::from([
@@ -51,16 +70,24 @@ pub fn broker_properties(
             shared.tools.permission(caller.broker_group).to_string(),
         ),
         ("cleanFileForciblyEnable", cleaning.is_some().to_string()),
-        ("enablePropertyFilter", "true".to_owned()),
-        ("filterServerNums", "0".to_owned()),
-        ("flushDiskType", "SYNC_FLUSH".to_owned()),
+        ("configBlackList", table.fixed_settings.join(";")),
         ("listenPort", caller.host.port().to_string()),
-        ("msgTraceTopicName", topic::TRACE.to_owned()),
-        ("regionId", REGION.to_owned()),
-        ("traceOn", "true".to_owned()),
-        ("traceTopicEnable", "true".to_owned()),
+        (
+            "maxLiteSubscriptionCount",
+            table.max_lite_subscriptions.to_string(),
+        ),
+        ("maxLmqConsumeQueueNum", table.max_lite_topics.to_string()),
+        ("minLiteTTl", table.lite_topic_min_idle_ms.to_string()),
+        (
+            "priorityOrderAsc",
+            (!table.lowest_priority_first).to_string(),
+        ),
         ("useTLS", settings.name_server_tls().is_some().to_string()),
     ]);
+    let on = ALWAYS_ON.split(' ').map(|name| (name, "true"));
+    let off = ALWAYS_OFF.split(' ').map(|name| (name, "false"));
+    let constants = on.chain(off).chain(CONSTANTS);
+    properties.extend(constants.map(|(name, value)| (name, value.to_owned())));
     properties.extend(
         tools::BROKER_KEYS
             .iter()

@@ -121,3 +121,66 @@ fn settings_have_the_names_of_apache() {
     }
     assert!(answer.field("version").starts_with(r#"{"counter":0"#));
 }
+
+/// Keys that a file may have, and that `getBrokerConfig` lacks. The catalogue of keys has the reasons for all others.
+const NOT_SHOWN: &str = "
+[access depends on the network and the user, and proxies rely on these switches without a further check]
+    aclEnable authenticationEnabled authenticationWhitelist authorizationEnabled authorizationWhitelist
+[they name Java classes, hold secrets, or apply only at the first start]
+    authenticationMetadataProvider authenticationProvider authenticationStrategy authorizationMetadataProvider
+    authorizationProvider authorizationStrategy initAuthenticationUser innerClientAuthenticationCredentials
+    messageStorePlugIn migrateAuthFromV1Enabled
+[they choose between Apache's kinds of replication; brokerRole says what a node is]
+    allAckInSyncStateSet enableControllerMode enableDLegerCommitLog enableSlaveActingMaster haMasterAddress
+    inSyncReplicas minInSyncReplicas totalReplicas
+[they describe the machine, which only operators see]
+    bindAddress mappedFileSizeCommitLog metricsLabel metricsPromExporterHost storePathRootDir
+[they are shown only while the feature is in use]
+    diskSpaceCleanForciblyRatio metricsPromExporterPort
+[lite topics need no switch, and there are no other light message queues]
+    enableLmq enableMultiDispatch
+[there is no such feature]
+    inBrokerContainer socksProxyConfig
+";
+
+/// Each indented word, with the line that heads its group.
+fn grouped(text: &str) -> Vec<(&str, &str)> {
+    let (mut head, mut words) = ("", Vec::new());
+    for line in text.lines() {
+        if line.starts_with(' ') {
+            words.extend(line.split_whitespace().map(|word| (head, word)));
+        } else {
+            head = line;
+        }
+    }
+    words
+}
+
+#[test]
+fn every_setting_of_apache_is_shown_or_has_a_reason() {
+    let apaches = include_str!("../../../../base/config/tests/names/rocketmq-5.5.txt");
+    let catalogue = grouped(include_str!(
+        "../../../../base/config/src/foreign/rocketmq/fields.txt"
+    ));
+    let classes = "AuthConfig BrokerConfig BrokerIdentity MessageStoreConfig NettyClientConfig NettyServerConfig";
+    let not_shown = Vec::from_iter(grouped(NOT_SHOWN).into_iter().map(|(_, key)| key));
+    let mut world = harness();
+    let mut client = RocketmqTestClient::new(&mut world);
+    let answer = client.request(&mut world, Code::GetBrokerConfig, &[], &[]);
+    let is_of = |entry: &str, key: &str| entry.split('=').next() == Some(key);
+    let mut keys = grouped(apaches);
+    keys.retain(|(class, _)| classes.split(' ').any(|it| it == *class));
+    assert!(keys.len() > 500, "{}", keys.len());
+    for (_, key) in keys {
+        let shown = answer.text().lines().find(|line| is_of(line, key));
+        let (reason, entry) = *catalogue.iter().find(|it| is_of(it.1, key)).expect(key);
+        if not_shown.contains(&key) {
+            assert_eq!(shown, None);
+        } else if entry.contains('=') {
+            // The catalogue has the value that the broker always has.
+            assert_eq!(shown, Some(entry));
+        } else {
+            assert!(shown.is_some() || !reason.starts_with("[read]"), "{key}");
+        }
+    }
+}
