@@ -13,6 +13,7 @@ use broker::topology::Queue;
 use control::lists;
 use control::lists::{attached_consumers, connections};
 use control::queries::ConnectionDetails;
+use control::rabbitmq::clients::ConsumerFacts;
 use control::rabbitmq::{clients, objects, pid};
 use control::sessions::{rabbit_session, session_reports};
 use gateway::frontend::Protocol;
@@ -270,19 +271,25 @@ fn consumer_rows_of(
 ) -> Result<Vec<RabbitConsumer>, ApiError> {
     let consumers = lists::consumers_of_session(&request.handle, connection.session)?;
     let found = with_queues(request, consumers.iter().map(|one| (connection, one)))?;
-    Ok(found.iter().map(|it| consumer_row(request, it)).collect())
+    let facts = ConsumerFacts::of(&request.handle, found.iter().map(|it| it.2))?;
+    Ok(found
+        .iter()
+        .map(|it| consumer_row(request, &facts, it))
+        .collect())
 }
 
 type ListedConsumer<'c> = (&'c ConnectionDetails, &'c ConsumerReport, &'c Queue);
 
 fn consumer_row(
     request: &ApiRequest,
+    facts: &ConsumerFacts,
     &(connection, consumer, queue): &ListedConsumer<'_>,
 ) -> RabbitConsumer {
     clients::consumer(
         connection,
         consumer,
         queue,
+        facts,
         &request.topology,
         request.node.identity(),
     )
@@ -312,10 +319,11 @@ fn reply_consumers<'c>(
     consumers: impl Iterator<Item = (&'c ConnectionDetails, &'c ConsumerReport)>,
 ) -> ApiResult<RowList<RabbitConsumer>> {
     let found = with_queues(request, consumers)?;
+    let facts = ConsumerFacts::of(&request.handle, found.iter().map(|it| it.2))?;
     let row = |it| RabbitConsumer {
         channel_pid: None,
         typed_arguments: None,
-        ..consumer_row(request, it)
+        ..consumer_row(request, &facts, it)
     };
     list::reply_each(request, &found, row, &list::NAMES)
 }
@@ -348,9 +356,10 @@ pub(super) fn consumers_of(
 ) -> Result<Vec<RabbitConsumer>, ApiError> {
     let found = lists::consumers_of(&request.handle, queue.id)?;
     let (topology, node) = (&request.topology, request.node.identity());
+    let facts = &ConsumerFacts::of(&request.handle, [queue])?;
     let rows = found.iter().flat_map(|(connection, consumers)| {
         let consumers = consumers.iter();
-        consumers.map(move |one| clients::consumer(connection, one, queue, topology, node))
+        consumers.map(move |one| clients::consumer(connection, one, queue, facts, topology, node))
     });
     Ok(rows.collect())
 }

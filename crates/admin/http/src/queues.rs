@@ -12,7 +12,7 @@ use broker::topology::{Queue, QueueType};
 use control::object_change::ObjectChange;
 use control::queries;
 use control::rabbitmq::lists::queue_rows;
-use control::rabbitmq::without_effect;
+use control::rabbitmq::{clients, without_effect};
 use declarations::rabbitmq::definition::DefinedQueue;
 use declarations::rabbitmq::queue_type::QUEUE_TYPE;
 use serde_json::{Value, json};
@@ -144,10 +144,15 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
     }
     let consumers = connections::consumers_of(request, queue)?;
     let exclusive = consumers.iter().find(|one| one.exclusive);
+    let active = consumers
+        .iter()
+        .find(|one| one.activity_status.as_deref() == Some("single_active"));
     let details = RabbitQueueDetails {
         queue: row,
         idle_since: request.node.statistics.queue_idle_since(queue.id),
         exclusive_consumer_tag: exclusive.map(|one| one.consumer_tag.clone()),
+        single_active_consumer_tag: active.map(|one| one.consumer_tag.clone()),
+        owner_pid_details: clients::owner(&request.handle, queue)?,
         consumer_details: consumers,
         // RabbitMQ, too, has them only with detailed statistics.
         incoming: [],

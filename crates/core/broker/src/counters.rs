@@ -150,6 +150,8 @@ pub struct QueueReport {
     pub has_waiting_consumer: bool,
     /// Under order by key: messages wait, and unsettled ones hold the keys of all that the queue has looked at.
     pub waits_for_keys: bool,
+    /// Ready messages that consumers have returned.
+    pub returned: u64,
     pub held: Option<HeldDeliveries>,
     /// The last period in which the queue was too full.
     pub overflow: Option<TroublePeriod>,

@@ -1,23 +1,27 @@
 //! Connections, channels and consumers with the field names of RabbitMQ.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use amqp::TableRef;
 use api::node::{NodeIdentity, rabbitmq_name};
 use api::rabbitmq::{
     ChannelConnection, ConsumedQueue, ConsumerChannel, FreeFields, RabbitChannel, RabbitConnection,
     RabbitConsumer,
 };
 use api::streams::{StreamClientFields, StreamConnectionDetails};
-use broker::topology::{Queue, Topology};
+use broker::id::{QueueId, SessionId};
+use broker::topology::{Queue, QueueType, Topology};
+use declarations::rabbitmq::consumer_arguments::ack_timeout_ms;
+use declarations::rabbitmq::older_behaviour::CONSUMER_TIMEOUT;
 use gateway::frontend::Protocol;
 use gateway::report::{ChannelReport, ConnectionState, ConsumerReport};
+use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::objects::{connection_name, milliseconds};
 use super::{arguments, pid, stats, tls};
-use crate::queries::ConnectionDetails;
+use crate::queries::{self, ConnectionDetails, SLICE_MAX};
 
-/// RabbitMQ's default. Clients require the field.
-const CONSUMER_TIMEOUT_MS: u64 = 1_800_000;
 /// The property in which a client names itself.
 const CONNECTION_NAME: &str = "connection_name";
 
@@ -84,6 +88,7 @@ pub fn connection(
         protocol,
         state: state.to_owned(),
         user: connection.user.to_string(),
+        user_who_performed_action: connection.user.to_string(),
         vhost: vhost(connection, topology),
         backend: connection.backend.clone(),
         host: host(peer.local),
@@ -123,6 +128,23 @@ pub fn connection(
     row
 }
 
+fn short_connection(connection: &ConnectionDetails) -> ChannelConnection {
+    ChannelConnection {
+        name: connection_name(&connection.peer),
+        peer_host: host(connection.peer.remote),
+        peer_port: connection.peer.remote.port(),
+    }
+}
+
+/// The connection of an exclusive queue.
+pub fn owner(
+    handle: &ControlHandle,
+    queue: &Queue,
+) -> Result<Option<ChannelConnection>, LoopEnded> {
+    let found = queue.spec.owner.map(|it| queries::connection(handle, it));
+    Ok(found.transpose()?.flatten().as_ref().map(short_connection))
+}
+
 pub fn channel(
     connection: &ConnectionDetails,
     channel: &ChannelReport,
@@ -135,6 +157,7 @@ pub fn channel(
         number: channel.number,
         node: dialled_node(connection, node),
         user: connection.user.to_string(),
+        user_who_performed_action: connection.user.to_string(),
         vhost: vhost(connection, topology),
         state: "running".to_owned(),
         transactional: channel.transaction.is_some(),
@@ -145,11 +168,7 @@ pub fn channel(
         consumer_count: channel.consumers,
         prefetch_count: channel.prefetch,
         messages_unacknowledged: channel.unsettled,
-        connection_details: ChannelConnection {
-            name: connection_name,
-            peer_host: host(connection.peer.remote),
-            peer_port: connection.peer.remote.port(),
-        },
+        connection_details: short_connection(connection),
         message_stats: stats::of_clients(&channel.counters),
         idle_since: None,
         pid: Some(pid::channel(node, connection.session, channel.number)),
@@ -190,20 +209,83 @@ pub(crate) fn stream_client(
     }
 }
 
+/// What the rows of consumers need besides their reports.
+pub struct ConsumerFacts {
+    /// The session of each single active consumer, and its number of consumers of that queue.
+    active: BTreeMap<QueueId, (SessionId, usize)>,
+    default_timeout_ms: u64,
+}
+
+impl ConsumerFacts {
+    pub fn of<'q>(
+        handle: &ControlHandle,
+        queues: impl IntoIterator<Item = &'q Queue>,
+    ) -> Result<ConsumerFacts, LoopEnded> {
+        let single = queues
+            .into_iter()
+            .filter(|it| it.spec.effective_options().single_active_consumer);
+        let ids = Vec::from_iter(BTreeSet::from_iter(single.map(|it| it.id)));
+        let mut active = BTreeMap::new();
+        for slice in ids.chunks(SLICE_MAX).map(<[QueueId]>::to_vec) {
+            active.extend(handle.ask(move |view| {
+                let node = view.event_loop.engine.node();
+                let found = slice
+                    .iter()
+                    .filter_map(|id| Some((*id, node.active_session(*id)?)));
+                Vec::from_iter(found)
+            })?);
+        }
+        let default_timeout_ms = handle.ask(|view| view.config.amqp.consumer_timeout)?;
+        Ok(ConsumerFacts {
+            active,
+            default_timeout_ms,
+        })
+    }
+
+    /// `None` if the active consumer is one of several that its connection has: reports have no ids of consumers.
+    fn status(
+        &self,
+        session: SessionId,
+        consumer: &ConsumerReport,
+        queue: &Queue,
+    ) -> Option<&'static str> {
+        if let Some(member) = &consumer.membership {
+            return Some(activity_status(Some(member.is_active)));
+        }
+        if queue.spec.effective_options().single_active_consumer {
+            return match self.active.get(&queue.id).filter(|it| it.0 == session) {
+                Some((_, 2..)) => None,
+                own => Some(activity_status(Some(own.is_some()))),
+            };
+        }
+        let is_full =
+            consumer.channel.is_some() && (1..=consumer.unsettled).contains(&consumer.prefetch);
+        let is_blocked = is_full && queue.spec.queue_type == QueueType::Classic;
+        Some(if is_blocked { "blocked" } else { "up" })
+    }
+
+    /// As in RabbitMQ, a consumer without a time limit shows the default.
+    fn timeout_ms(&self, consumer: &ConsumerReport, queue: &Queue) -> u64 {
+        let asked = TableRef::parse(&consumer.arguments).unwrap_or_default();
+        let asked = asked.find(CONSUMER_TIMEOUT).and_then(|it| it.as_int());
+        let asked = asked.and_then(|ms| u64::try_from(ms).ok());
+        ack_timeout_ms(&queue.spec, asked, self.default_timeout_ms)
+            .unwrap_or(self.default_timeout_ms)
+    }
+}
+
 /// A consumer of several queues has a row for each.
 pub fn consumer(
     connection: &ConnectionDetails,
     consumer: &ConsumerReport,
     queue: &Queue,
+    facts: &ConsumerFacts,
     topology: &Topology,
     node: &NodeIdentity,
 ) -> RabbitConsumer {
     let channel = consumer.channel.unwrap_or(0);
     let connection_name = connection_name(&connection.peer);
-    // Which consumer of such a queue is active is not reported.
-    let is_known = !queue.spec.effective_options().single_active_consumer;
-    let member = consumer.membership.as_ref().map(|it| it.is_active);
-    let active = member.or(is_known.then_some(true));
+    let status = facts.status(connection.session, consumer, queue);
     RabbitConsumer {
         queue: ConsumedQueue {
             name: queue.spec.name.to_string(),
@@ -222,10 +304,10 @@ pub fn consumer(
         consumer_tag: consumer.name.clone(),
         ack_required: consumer.acknowledges,
         exclusive: consumer.exclusive,
-        consumer_timeout: CONSUMER_TIMEOUT_MS,
+        consumer_timeout: facts.timeout_ms(consumer, queue),
         prefetch_count: consumer.prefetch,
-        active,
-        activity_status: active.map(|_| activity_status(member).to_owned()),
+        active: status.map(|it| it != "waiting"),
+        activity_status: status.map(str::to_owned),
         arguments: arguments::to_shown_json(&consumer.arguments),
         selector: crate::rows::selector(consumer),
         channel_pid: Some(pid::channel(node, connection.session, channel)),

@@ -216,8 +216,9 @@ fn consumers(
         let wanted = queues.filter(|queue| page.matches(&[&queue.spec.name, &consumer.name]));
         consumers.extend(wanted.map(|queue| (connection, consumer, queue)));
     }
+    let facts = clients::ConsumerFacts::of(handle, consumers.iter().map(|it| &**it.2))?;
     page.emit(&consumers, |(one, consumer, queue)| {
-        clients::consumer(one, consumer, queue, topology, handle.node())
+        clients::consumer(one, consumer, queue, &facts, topology, handle.node())
     })
 }
 

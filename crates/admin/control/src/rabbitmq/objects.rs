@@ -94,6 +94,7 @@ pub fn queue(
                 .effective_attempts_max()
                 .into()
         }),
+        messages_ready_returned: is_quorum.then_some(report.returned),
         oldest_age_seconds: None,
         head_message_timestamp: None,
         consumer_capacity: capacity,
@@ -168,6 +169,10 @@ pub fn exchange(
         internal: spec.internal,
         arguments: arguments::to_shown_json(&spec.arguments),
         policy: policy.map(str::to_owned),
+        user_who_performed_action: spec
+            .payer
+            .as_deref()
+            .map(|id| gateway::access::name_of_user(id).to_owned()),
         message_stats: ExchangeStats {
             publish_in: counters.published,
             publish_in_details: None,

@@ -18,6 +18,9 @@ pub struct RabbitConnection {
     /// `opening`, `running`, `blocked` or `closing`.
     pub state: String,
     pub user: String,
+    /// The same user.
+    #[serde(default)]
+    pub user_who_performed_action: String,
     /// The outside backend that has checked the login: `oauth`, `ldap` or `http`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backend: Option<String>,
@@ -96,6 +99,9 @@ pub struct RabbitChannel {
     pub number: u16,
     pub node: String,
     pub user: String,
+    /// The same user.
+    #[serde(default)]
+    pub user_who_performed_action: String,
     pub vhost: Option<String>,
     pub state: String,
     pub transactional: bool,
@@ -151,7 +157,7 @@ pub struct RabbitConsumer {
     /// In milliseconds.
     pub consumer_timeout: u64,
     pub prefetch_count: u32,
-    /// `null` if the queue has a single active consumer.
+    /// `null` if its connection has several consumers of the queue, of which one is the single active one.
     pub active: Option<bool>,
     pub activity_status: Option<String>,
     pub arguments: FreeFields,

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ExchangeStats, FreeFields, MessageStats, NoItems, RabbitConsumer, RateDetails, TypedFields,
-    present,
+    ChannelConnection, ExchangeStats, FreeFields, MessageStats, NoItems, RabbitConsumer,
+    RateDetails, TypedFields, present,
 };
 use crate::answer::BindingTargetKind;
 
@@ -69,6 +69,9 @@ pub struct RabbitQueue {
     /// Of quorum queues: the limit that is in force. NServiceBus takes a missing field for no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delivery_limit: Option<RabbitLimit>,
+    /// Of quorum queues: ready messages that consumers have returned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_ready_returned: Option<u64>,
     /// How long the oldest ready message has waited. RabbitMQ has no such field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_age_seconds: Option<u64>,
@@ -134,6 +137,10 @@ pub struct RabbitQueueDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_since: Option<String>,
     pub exclusive_consumer_tag: Option<String>,
+    pub single_active_consumer_tag: Option<String>,
+    /// The connection of an exclusive queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner_pid_details: Option<ChannelConnection>,
     pub consumer_details: Vec<RabbitConsumer>,
     pub incoming: NoItems,
     pub deliveries: NoItems,
@@ -162,6 +169,9 @@ pub struct RabbitExchange {
     pub internal: bool,
     pub arguments: FreeFields,
     pub policy: Option<String>,
+    /// The user who has declared it, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_who_performed_action: Option<String>,
     pub message_stats: ExchangeStats,
     /// Of exchanges that hold messages until they are due.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -12,7 +12,7 @@
 //! `rabbitmqctl` has process ids and typed arguments.
 //!
 //! Caveat: fields for which the broker has no value are missing, such as the number of messages of a
-//! queue that are in memory.
+//! queue that are in memory. `explained_http.txt` lists them.
 
 mod access;
 mod bridges;

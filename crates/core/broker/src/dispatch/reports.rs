@@ -43,6 +43,7 @@ impl Dispatch {
             waits_for_keys: state
                 .and_then(|state| state.group_turns.as_deref())
                 .is_some_and(|turns| turns.is_blocked()),
+            returned: state.map_or(0, |state| state.returned.len() as u64),
             held: state.and_then(|state| state.leases.oldest()),
             overflow: state.and_then(|state| state.overflow.as_deref().copied()),
             dead_letter_loss: state.and_then(|state| state.dead_letter_loss.as_deref().copied()),
@@ -94,6 +95,16 @@ impl Dispatch {
         let state = self.queues.get(&queue);
         let consumers = state.into_iter().flat_map(|state| state.consumers.ids());
         consumers.map(|id| self.consumers[&id].session).collect()
+    }
+
+    /// The session of the single active consumer, and how many consumers of the queue that session has.
+    pub fn active_session(&self, queue: QueueId) -> Option<(SessionId, usize)> {
+        let consumers = &self.queues.get(&queue)?.consumers;
+        let session = self.consumers[&consumers.active()?].session;
+        let own = consumers
+            .ids()
+            .filter(|id| self.consumers[id].session == session);
+        Some((session, own.count()))
     }
 
     pub fn message_state(

@@ -84,6 +84,11 @@ impl Node {
         shard.dispatch.consuming_sessions(queue)
     }
 
+    /// The session of the single active consumer, and how many consumers of the queue that session has.
+    pub fn active_session(&self, queue: QueueId) -> Option<(SessionId, usize)> {
+        self.shards[queue.shard()].dispatch.active_session(queue)
+    }
+
     pub fn message_state(&self, queue: QueueId, position: Position) -> MessageState {
         let shard = &self.shards[queue.shard()];
         let dispatch = &shard.dispatch;
