@@ -60,7 +60,7 @@ pub(crate) fn queue_report(
 }
 
 /// Queues that one [`queue_sizes`] looks at. It reads the index entries of many messages.
-pub(crate) const MEASURED_MAX: usize = 32;
+pub const MEASURED_MAX: usize = 32;
 
 /// `None` for queues that do not exist.
 pub(crate) fn queue_sizes(
@@ -70,6 +70,26 @@ pub(crate) fn queue_sizes(
     handle.ask(move |view| {
         let node = view.event_loop.engine.node();
         ids.iter().map(|id| node.queue_sizes(*id)).collect()
+    })
+}
+
+/// Measures at most [`MEASURED_MAX`] destinations of ActiveMQ. Empty without that front end.
+pub fn jms_usage_reports(
+    handle: &ControlHandle,
+    namespace: broker::id::NamespaceId,
+    places: Vec<declarations::activemq::destination::DestinationName>,
+) -> Result<Vec<gateway::report::JmsUsageReport>, LoopEnded> {
+    handle.ask(move |view| {
+        let mut reports = Vec::new();
+        view.event_loop.for_each_frontend(|frontend, cx| {
+            // The virtual host may have been deleted since the request began.
+            if let Some(activemq) = frontend.as_activemq()
+                && cx.topology.namespace_by_id(namespace).is_some()
+            {
+                reports = activemq.usage_reports(namespace, &places, cx);
+            }
+        });
+        reports
     })
 }
 

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, NamespaceId, QueueId, SessionId};
+use declarations::activemq::destination::DestinationName;
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use gateway::frontend::{Context, Protocol};
 use gateway::operated::{OperatedActivemq, OperatedFrontend};
 use gateway::report::{
-    ActivemqReport, ConnectionReport, NetworkDemandReport, TopicReport, TrafficReport,
+    ActivemqReport, ConnectionReport, JmsUsageReport, NetworkDemandReport, TopicReport,
+    TrafficReport,
 };
 use jms::SystemStore;
 
@@ -58,6 +60,7 @@ impl OperatedActivemq for OpenwireFrontend {
         ActivemqReport {
             broker_name: self.shared.settings.broker_name.clone(),
             authorization: settings.authorization.clone(),
+            has_statistics_plugin: settings.plugins.statistics,
             memory_bytes_max: settings.system_limits.memory,
             store: usage(SystemStore::Persistent),
             temp: usage(SystemStore::Temporary),
@@ -65,6 +68,20 @@ impl OperatedActivemq for OpenwireFrontend {
                 .map(|it| it.networks.forwarded.clone())
                 .unwrap_or_default(),
         }
+    }
+
+    fn usage_reports(
+        &mut self,
+        namespace: NamespaceId,
+        places: &[DestinationName],
+        cx: &mut Context<'_>,
+    ) -> Vec<JmsUsageReport> {
+        self.scoped(namespace, cx, |scope| {
+            places
+                .iter()
+                .map(|place| scope.usage_report(place))
+                .collect()
+        })
     }
 
     fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {

@@ -148,6 +148,14 @@ pub trait OperatedRabbitmq {
 pub trait OperatedActivemq {
     fn activemq_report(&self, namespace: NamespaceId) -> ActivemqReport;
 
+    /// Measures these destinations, which takes as long as [`Context::queue_sizes`] for each of their queues.
+    fn usage_reports(
+        &mut self,
+        namespace: NamespaceId,
+        places: &[declarations::activemq::destination::DestinationName],
+        cx: &mut Context<'_>,
+    ) -> Vec<crate::report::JmsUsageReport>;
+
     /// The network bridges that consume these queues.
     fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport>;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::counters::{ClientCounters, DeliveryCounters, ProducerCounters};
+use broker::counters::{ClientCounters, DeliveryCounters, ProducerCounters, QueueCounters};
 use broker::id::{NamespaceId, QueueId, SessionId};
 use broker::topology::QueueType;
 
@@ -243,7 +243,7 @@ pub struct ConsumerReport {
     /// 0 is no limit.
     pub prefetch: u32,
     pub unsettled: u32,
-    /// An encoded table. Only AMQP has arguments.
+    /// An encoded table: the arguments of AMQP, or the options of a JMS consumer.
     pub arguments: Box<[u8]>,
     /// Only JMS has selectors.
     pub selector: Option<Box<str>>,
@@ -316,11 +316,34 @@ pub struct SubscriptionReport {
 pub struct ActivemqReport {
     pub broker_name: String,
     pub authorization: Option<Arc<[crate::guard::AuthorizationEntry]>>,
+    pub has_statistics_plugin: bool,
     pub memory_bytes_max: Option<u64>,
     pub store: Option<UsedBytes>,
     pub temp: Option<UsedBytes>,
     /// The messages of each queue that other brokers of a network have confirmed, since the lead began.
     pub forwarded: Arc<BTreeMap<QueueId, u64>>,
+}
+
+/// A queue, or a topic with its present subscriptions, as ActiveMQ's statistics count it.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct JmsUsageReport {
+    /// How many queues were measured.
+    pub queues: usize,
+    pub counters: QueueCounters,
+    pub unsettled: u64,
+    /// Producers that have named the destination when they were opened.
+    pub producers: u64,
+    /// The limit is 0 if there is none.
+    pub memory: UsedBytes,
+    /// The bodies of the persistent messages.
+    pub persistent_bytes: u64,
+    /// How long delivered messages have waited, like the next two fields. Only the statistics plugin measures that.
+    pub waited_ms_mean: f64,
+    pub waited_ms_min: u64,
+    pub waited_ms_max: u64,
+    /// What the destination's policy says, like `is_prioritized`.
+    pub is_retroactive: bool,
+    pub is_prioritized: bool,
 }
 
 /// A network bridge that consumes a queue for its peer.

@@ -161,7 +161,13 @@ fn predefined(text: &str) -> Result<String, String> {
     match text.split_once('=').unwrap_or((text, "*")) {
         ("Broker", name) => Ok(format!("type=Broker,brokerName={name}")),
         (kind @ ("Queue" | "Topic"), name) => Ok(destinations(kind, name)),
-        _ => Err("it must begin with Broker, Queue or Topic; Troika has no MBeans of connectors or connections".into()),
+        ("Connector", name) => Ok(format!(
+            "{BROKER},connector=clientConnectors,connectorName={name}"
+        )),
+        ("Connection", name) => Ok(format!(
+            "{BROKER},connector=clientConnectors,connectionName={name},*"
+        )),
+        _ => Err("it must begin with Broker, Queue, Topic, Connector or Connection".into()),
     }
 }
 
@@ -200,7 +206,7 @@ fn print_table(rows: &[MbeanRow], kind: Option<DestinationKind>) {
         columns.iter().map(|(heading, _)| *heading).collect(),
     );
     for row in rows {
-        // Troika does not count all that ActiveMQ does.
+        // A topic has no ForwardCount.
         let value = |name: &str| {
             row.values
                 .iter()

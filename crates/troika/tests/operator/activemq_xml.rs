@@ -109,13 +109,14 @@ fn queries_read_the_mbeans_and_fail_without_a_broker() {
         2,
         "has no JMX",
     );
-    folder.says("query -QConnection=*", 2, "no MBeans of connectors");
+    folder.says("query -QConnector=openwire", 0, "StatisticsEnabled = true");
+    folder.says("query -QNetworkConnector=*", 2, "must begin with Broker");
     folder.says("query --objname broken", 1, "Invalid object name");
     folder.says("bstat", 0, "TotalMessageCount = 1\n");
     folder.says(
         "dstat queues",
         0,
-        &format!("\n{:50}{:>12}{:>12}", "orders", 1, "-"),
+        &format!("\n{:50}{:>12}{:>12}", "orders", 1, 0),
     );
     let (_, text) = folder.run("query -QQueue=o* -xQQueue=other --view Name,QueueSize");
     assert_eq!(text, "Name = orders\nQueueSize = 1\n\n");

@@ -41,7 +41,7 @@ pub(super) fn read(
     let broker = BrokerInventory::read(api)?;
     let mut clients = SourceClients::of(SourceProduct::Activemq);
     if broker.is_troika() {
-        let reason = "Troika's Jolokia has no MBeans for them".to_owned();
+        let reason = "Troika's Jolokia does not tell which of them produce".to_owned();
         clients.optional::<()>("connections", Err(reason));
         return Ok(clients);
     }

@@ -1,6 +1,7 @@
 //! ActiveMQ's destinations and subscriptions, with their names and errors.
 
 pub mod branch;
+pub mod consumer_options;
 pub mod dead_letter;
 pub mod destination;
 pub mod error;

@@ -1,6 +1,7 @@
 //! Reports a connection with its consumers.
 
 use broker::command_batch::{AckMode, Exclusivity};
+use declarations::activemq::consumer_options::JmsConsumerOptions;
 use gateway::report::{ConnectionReport, ConnectionState, ConsumerReport};
 
 use super::connections::ServedConnection;
@@ -37,6 +38,11 @@ impl ServedConnection {
 pub(super) fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
     let parts = consumer.attachments.iter();
     let selector = consumer.info.selector.as_ref();
+    let options = JmsConsumerOptions {
+        priority: consumer.info.priority.into(),
+        no_local: consumer.info.no_local,
+        is_retroactive: consumer.info.retroactive,
+    };
     ConsumerReport {
         name: consumer.id.to_string(),
         channel: None,
@@ -45,7 +51,7 @@ pub(super) fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
         exclusive: consumer.exclusivity() == Exclusivity::Exclusive,
         prefetch: consumer.window.prefetch(),
         unsettled: consumer.dispatched.len(),
-        arguments: Box::default(),
+        arguments: options.to_arguments(),
         selector: selector.map(|text| text.to_str().into()),
         is_network: false,
         membership: None,

@@ -12,6 +12,7 @@ use declarations::activemq::wildcard;
 use gateway::access::Action;
 use gateway::frontend::{Context, Peer};
 use gateway::guard::Rights;
+use gateway::report::{JmsUsageReport, UsedBytes};
 use gateway::shell::Shell;
 use jms::statistics::{BROKER, DESTINATION, StatisticsRequest, is_subject};
 use jms::{JmsState, SystemStore, is_followed};
@@ -269,6 +270,30 @@ impl OpenwireSessions {
 }
 
 impl CoordinatorScope<'_, '_> {
+    /// The numbers of the plugin's reply, for Jolokia.
+    pub fn usage_report(&self, place: &DestinationName) -> JmsUsageReport {
+        let (cx, jms) = (&*self.cx, &*self.jms);
+        let queues = queues_of(place, cx);
+        let sums = QueueSums::of(queues.iter().copied(), cx);
+        let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
+        let (used, limit) = memory_of(place, &queues, jms, self.shared, cx);
+        let waited = self.vhost.enqueue_times.of(queues.clone());
+        let policy = jms.settings.policies.of(place);
+        JmsUsageReport {
+            queues: queues.len(),
+            counters: sums.counters,
+            unsettled: sums.unsettled,
+            producers: u64::try_from(jms.producers.of(place)).unwrap_or(0),
+            memory: UsedBytes { used, limit },
+            persistent_bytes: sizes.map(|sizes| sizes.persistent_bytes).sum(),
+            waited_ms_mean: waited.mean_ms(),
+            waited_ms_min: waited.min_ms,
+            waited_ms_max: waited.max_ms,
+            is_retroactive: policy.is_retroactive,
+            is_prioritized: policy.is_prioritized,
+        }
+    }
+
     /// The replies for a client of another front end.
     pub fn statistics_for(
         &mut self,
@@ -417,14 +442,15 @@ fn queues_of(place: &DestinationName, cx: &Context<'_>) -> BTreeSet<QueueId> {
 fn memory_of(
     place: &DestinationName,
     queues: &BTreeSet<QueueId>,
-    scope: &StatisticsScope<'_, '_>,
+    jms: &JmsState,
+    shared: &OpenwireCoordinator,
+    cx: &Context<'_>,
 ) -> (u64, u64) {
-    let cx = scope.cx;
-    let policy = scope.jms.settings.policies.of(place);
+    let policy = jms.settings.policies.of(place);
     let Some(limit) = policy.memory_limit(place.kind) else {
         let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
         let used = sizes.map(|sizes| sizes.memory_bytes).sum();
-        return (used, scope.shared.memory.bytes_max.unwrap_or(0));
+        return (used, shared.memory.bytes_max.unwrap_or(0));
     };
     let counted = |id: &QueueId| {
         let name = &cx.topology.queue_by_id(*id)?.spec.name;
@@ -451,7 +477,7 @@ fn destination_statistics(
     let mut reply = StatisticsReply::new(scope);
     reply.text("destinationName", &place.qualified());
     reply.add_counts(&sums, enqueued, producers);
-    let (used, limit) = memory_of(place, &queues, scope);
+    let (used, limit) = memory_of(place, &queues, scope.jms, scope.shared, scope.cx);
     reply.add_usage("memory", used, limit);
     reply.add_enqueue_times(scope.vhost.enqueue_times.of(queues));
     reply

@@ -46,7 +46,8 @@ fn of_domain(
     let Some(depth) = depth.checked_sub(1) else {
         return room.value(&cut(json!({}), 0));
     };
-    let all = server.all()?;
+    let mut all = server.all()?;
+    all.extend(server.connectors_and_connections()?);
     let named = all
         .iter()
         .map(|mbean| (mbean.object_name(server).canonical_property_list(), mbean));

@@ -2,7 +2,7 @@
 //!
 //! [`request`] → [`read`], [`list`] or [`execute`] → value, or error. The HTTP status is always 200.
 //!
-//! Caveats: there are no MBeans of the Java machine, of connectors and of connections. Attributes
+//! Caveats: there are no MBeans of the Java machine and of producers. Attributes
 //! cannot be written, and answers have no stack traces.
 
 mod execute;

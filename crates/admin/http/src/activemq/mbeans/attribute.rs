@@ -17,6 +17,8 @@ pub(in crate::activemq) struct AboutAttribute {
     pub description: &'static str,
     /// It is about the machine. Users need the same tag as in the management API.
     pub needs_monitoring: bool,
+    /// It exists only while the statistics plugin measures it.
+    pub needs_statistics: bool,
 }
 
 pub(super) type ReadAttribute<T> = fn(&T, &MbeanServer<'_>) -> Result<Value, JmxFailure>;
@@ -27,6 +29,7 @@ pub(in crate::activemq) enum JavaType {
     Boolean,
     Int,
     Long,
+    Double,
     Text,
     Map,
     Name,
@@ -47,6 +50,7 @@ impl JavaType {
             JavaType::Boolean => "boolean",
             JavaType::Int => "int",
             JavaType::Long => "long",
+            JavaType::Double => "double",
             JavaType::Text => "java.lang.String",
             JavaType::Map => "java.util.Map",
             JavaType::Name => "javax.management.ObjectName",
@@ -70,6 +74,7 @@ pub(super) const fn attribute<T>(
         java_type,
         description,
         needs_monitoring: false,
+        needs_statistics: false,
     };
     Attribute { about, value }
 }
@@ -83,5 +88,17 @@ pub(super) const fn machine_attribute<T>(
 ) -> Attribute<T> {
     let mut attribute = attribute(name, java_type, description, value);
     attribute.about.needs_monitoring = true;
+    attribute
+}
+
+/// An attribute that only the statistics plugin measures.
+pub(super) const fn statistics_attribute<T>(
+    name: &'static str,
+    java_type: JavaType,
+    description: &'static str,
+    value: ReadAttribute<T>,
+) -> Attribute<T> {
+    let mut attribute = attribute(name, java_type, description, value);
+    attribute.about.needs_statistics = true;
     attribute
 }

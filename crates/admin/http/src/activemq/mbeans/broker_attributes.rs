@@ -66,7 +66,10 @@ fn subscriber_names(
 }
 
 /// Used bytes and the limit at which producers are blocked.
-fn disk(server: &MbeanServer<'_>, own: Option<UsedBytes>) -> Result<(u64, u64), JmxFailure> {
+pub(super) fn disk(
+    server: &MbeanServer<'_>,
+    own: Option<UsedBytes>,
+) -> Result<(u64, u64), JmxFailure> {
     if let Some(UsedBytes { used, limit }) = own {
         return Ok((used, limit));
     }
@@ -92,7 +95,7 @@ fn memory(server: &MbeanServer<'_>) -> Result<(u64, u64), JmxFailure> {
 }
 
 /// Below 100, as long as no producer is blocked; 0 without a limit.
-fn percent((used, limit): (u64, u64)) -> u64 {
+pub(super) fn percent((used, limit): (u64, u64)) -> u64 {
     match limit {
         0 => 0,
         limit => (used as f64 / limit as f64 * 100.0).min(100.0) as u64,

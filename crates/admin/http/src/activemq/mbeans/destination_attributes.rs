@@ -1,22 +1,27 @@
 //! Attributes of queues and topics.
 //!
-//! Caveat: those for which the broker has no value are missing, such as the producers and the memory
-//! of a queue, and the times that messages have waited.
+//! Caveats: those for which the broker has no value are missing; `explained_activemq.txt` lists them. The counters of
+//! a topic's deliveries are those of its present subscriptions.
 
 use broker::counters::QueueReport;
 use serde_json::{Value, json};
 
-use super::attribute::{Attribute, JavaType, attribute};
+use super::attribute::{Attribute, JavaType, attribute, machine_attribute, statistics_attribute};
+use super::broker_attributes::{disk, percent};
 use super::failure::JmxFailure;
-use super::{DestinationMbean, DestinationState, MbeanServer};
+use super::{DestinationMbean, DestinationState, JmsDestinationType, MbeanServer};
 
 type DestinationAttribute = Attribute<DestinationMbean>;
 
-pub(super) fn of(mbean: &DestinationMbean) -> &'static [DestinationAttribute] {
-    match mbean.state {
-        DestinationState::Queue(_) => &QUEUE,
-        DestinationState::Topic { .. } => &TOPIC,
-    }
+pub(super) fn of(
+    mbean: &DestinationMbean,
+) -> impl Iterator<Item = &'static DestinationAttribute> + use<> {
+    let tables: [&'static [DestinationAttribute]; 3] = match mbean.kind {
+        JmsDestinationType::Queue | JmsDestinationType::TempQueue => [&QUEUE, &USAGE, &[]],
+        JmsDestinationType::Topic => [&TOPIC, &SUBSCRIBED, &USAGE],
+        JmsDestinationType::TempTopic => [&TOPIC, &[], &[]],
+    };
+    tables.into_iter().flatten()
 }
 
 fn report(mbean: &DestinationMbean, server: &MbeanServer<'_>) -> Result<QueueReport, JmxFailure> {
@@ -73,6 +78,127 @@ static TOPIC: [DestinationAttribute; 5] = [
         |mbean, server| Ok(subscriptions(mbean, server)?.len().into()),
     ),
     SUBSCRIPTIONS,
+];
+
+/// What the subscriptions of a topic count.
+static SUBSCRIBED: [DestinationAttribute; 7] = [
+    attribute(
+        "InFlightCount",
+        JavaType::Long,
+        "Messages that subscribers have not acknowledged yet",
+        |mbean, server| Ok(server.usage(mbean)?.unsettled.into()),
+    ),
+    attribute(
+        "DispatchCount",
+        JavaType::Long,
+        "Deliveries to the present subscriptions",
+        |mbean, server| Ok(server.usage(mbean)?.counters.deliveries.delivered.into()),
+    ),
+    attribute(
+        "DequeueCount",
+        JavaType::Long,
+        "Messages that have left the present subscriptions",
+        |mbean, server| Ok(server.usage(mbean)?.counters.dequeued().into()),
+    ),
+    attribute(
+        "ExpiredCount",
+        JavaType::Long,
+        "Messages that have expired in the present subscriptions",
+        |mbean, server| Ok(server.usage(mbean)?.counters.expired.into()),
+    ),
+    attribute(
+        "AverageMessageSize",
+        JavaType::Long,
+        "Average size of the messages for the present subscriptions, in bytes",
+        |mbean, server| {
+            let stored = server.usage(mbean)?.counters.stored;
+            Ok((stored.bytes / stored.messages.max(1)).into())
+        },
+    ),
+    attribute(
+        "PrioritizedMessages",
+        JavaType::Boolean,
+        "Whether messages with a higher priority are delivered first",
+        |mbean, server| Ok(server.usage(mbean)?.is_prioritized.into()),
+    ),
+    attribute(
+        "DLQ",
+        JavaType::Boolean,
+        "Always false: dead letters go to queues",
+        |_, _| Ok(false.into()),
+    ),
+];
+
+static USAGE: [DestinationAttribute; 11] = [
+    attribute(
+        "ProducerCount",
+        JavaType::Long,
+        "Producers that were opened for the destination",
+        |mbean, server| Ok(server.usage(mbean)?.producers.into()),
+    ),
+    attribute(
+        "AlwaysRetroactive",
+        JavaType::Boolean,
+        "Whether its policy makes all subscribers retroactive",
+        |mbean, server| Ok(server.usage(mbean)?.is_retroactive.into()),
+    ),
+    attribute(
+        "StoreMessageSize",
+        JavaType::Long,
+        "Size of the bodies of its persistent messages, in bytes",
+        |mbean, server| Ok(server.usage(mbean)?.persistent_bytes.into()),
+    ),
+    attribute(
+        "MemoryUsageByteCount",
+        JavaType::Long,
+        "What counts for the memory limit of its policy, or else what it needs in the server, in bytes",
+        |mbean, server| Ok(server.usage(mbean)?.memory.used.into()),
+    ),
+    machine_attribute(
+        "MemoryLimit",
+        JavaType::Long,
+        "The memory limit of its policy, or else the server's, in bytes",
+        |mbean, server| Ok(server.usage(mbean)?.memory.limit.into()),
+    ),
+    attribute(
+        "MemoryPercentUsage",
+        JavaType::Int,
+        "MemoryUsageByteCount in percent of MemoryLimit",
+        |mbean, server| {
+            let memory = server.usage(mbean)?.memory;
+            Ok(percent((memory.used, memory.limit)).into())
+        },
+    ),
+    machine_attribute(
+        "TempUsageLimit",
+        JavaType::Long,
+        "As the broker's TempLimit",
+        |_, server| Ok(disk(server, server.broker.temp)?.1.into()),
+    ),
+    machine_attribute(
+        "TempUsagePercentUsage",
+        JavaType::Int,
+        "As the broker's TempPercentUsage",
+        |_, server| Ok(percent(disk(server, server.broker.temp)?).into()),
+    ),
+    statistics_attribute(
+        "AverageEnqueueTime",
+        JavaType::Double,
+        "How long delivered messages have waited on average, in milliseconds",
+        |mbean, server| Ok(server.usage(mbean)?.waited_ms_mean.into()),
+    ),
+    statistics_attribute(
+        "MinEnqueueTime",
+        JavaType::Long,
+        "The shortest of these times",
+        |mbean, server| Ok(server.usage(mbean)?.waited_ms_min.into()),
+    ),
+    statistics_attribute(
+        "MaxEnqueueTime",
+        JavaType::Long,
+        "The longest of these times",
+        |mbean, server| Ok(server.usage(mbean)?.waited_ms_max.into()),
+    ),
 ];
 
 static QUEUE: [DestinationAttribute; 14] = [

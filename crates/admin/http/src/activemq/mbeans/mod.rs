@@ -7,10 +7,12 @@
 //! - [`operations`] are executed in the name of the user. [`taking`] is for those that move or delete
 //!   messages, and [`message_data`] for those that show some.
 //! - The [`job_scheduler`] has its own attributes and operations, and the [`persistence_adapter`] its attributes.
+//! - [`connections`] has the connectors and their connections.
 
 pub(super) mod attribute;
 mod broker_attributes;
 mod budget;
+mod connections;
 mod destination_attributes;
 mod failure;
 mod job_scheduler;
@@ -30,16 +32,18 @@ use broker::counters::QueueReport;
 use broker::id::{NamespaceId, QueueId};
 use broker::topology::{BindingTarget, Queue, Topology, TopologyScope};
 use control::lists::jms_topics;
-use control::queries::{self, Overview, SLICE_MAX};
+use control::queries::{self, MEASURED_MAX, Overview, SLICE_MAX};
+use declarations::activemq::destination::DestinationName;
 use declarations::activemq::names::{DEAD_LETTERS, SubscriptionQueue};
 use gateway::guard::{AuthorizationEntry, StoredRights};
-use gateway::report::ActivemqReport;
+use gateway::report::{ActivemqReport, JmsUsageReport};
 use openwire::{Destination, DestinationKind};
 use serde_json::Value;
 
 use super::ActivemqUser;
 use attribute::{AboutAttribute, Attribute};
 use budget::{LOOK_STEPS, NAME_STEPS};
+use connections::{ConnectionMbean, ConnectorMbean};
 use job_scheduler::{JobsById, SchedulerMbean};
 use object_name::encode_value;
 use persistence_adapter::StoreMbean;
@@ -57,6 +61,8 @@ pub(super) enum Mbean {
     Health(HealthMbean),
     Scheduler(SchedulerMbean),
     Store(StoreMbean),
+    Connector(ConnectorMbean),
+    Connection(ConnectionMbean),
     Destination(DestinationMbean),
     Subscription(SubscriptionMbean),
 }
@@ -126,13 +132,24 @@ impl DestinationMbean {
 
     /// The destination as clients name it.
     pub fn openwire(&self) -> Destination {
-        let kind = match self.kind {
+        Destination::new(self.openwire_kind(), &*self.name)
+    }
+
+    fn openwire_kind(&self) -> DestinationKind {
+        match self.kind {
             JmsDestinationType::Queue => DestinationKind::Queue,
             JmsDestinationType::TempQueue => DestinationKind::TempQueue,
             JmsDestinationType::Topic => DestinationKind::Topic,
             JmsDestinationType::TempTopic => DestinationKind::TempTopic,
-        };
-        Destination::new(kind, &*self.name)
+        }
+    }
+
+    fn place(&self) -> DestinationName {
+        let name = Arc::clone(&self.name);
+        DestinationName {
+            kind: self.openwire_kind(),
+            name,
+        }
     }
 
     pub fn queue(&self) -> Option<&Arc<Queue>> {
@@ -157,6 +174,8 @@ impl Mbean {
             ]),
             Mbean::Scheduler(_) => job_scheduler::object_name(server),
             Mbean::Store(_) => persistence_adapter::object_name(server),
+            Mbean::Connector(mbean) => mbean.object_name(server),
+            Mbean::Connection(mbean) => mbean.object_name(server),
             Mbean::Destination(mbean) => mbean.object_name(server),
             Mbean::Subscription(mbean) => mbean.object_name(server),
         }
@@ -169,6 +188,8 @@ impl Mbean {
             Mbean::Health(_) => "HealthView",
             Mbean::Scheduler(_) => "JobSchedulerView",
             Mbean::Store(_) => "PersistenceAdapterView",
+            Mbean::Connector(_) => "ConnectorView",
+            Mbean::Connection(_) => "ConnectionView",
             Mbean::Destination(mbean) => match mbean.kind {
                 JmsDestinationType::Queue | JmsDestinationType::TempQueue => "QueueView",
                 JmsDestinationType::Topic | JmsDestinationType::TempTopic => "TopicView",
@@ -187,20 +208,29 @@ impl Mbean {
             Mbean::Health(_) => "The health of the broker",
             Mbean::Scheduler(_) => "The scheduled messages of JMS and STOMP clients",
             Mbean::Store(_) => "The store",
+            Mbean::Connector(_) => "A listener",
+            Mbean::Connection(_) => "A connection",
             Mbean::Destination(_) => "A queue or topic",
             Mbean::Subscription(_) => "A consumer",
         }
     }
 
     pub fn attributes(&self) -> Vec<&'static AboutAttribute> {
-        fn rows<T>(table: &'static [Attribute<T>]) -> Vec<&'static AboutAttribute> {
-            table.iter().map(|attribute| &attribute.about).collect()
+        fn rows<T: 'static>(
+            table: impl IntoIterator<Item = &'static Attribute<T>>,
+        ) -> Vec<&'static AboutAttribute> {
+            table
+                .into_iter()
+                .map(|attribute| &attribute.about)
+                .collect()
         }
         match self {
             Mbean::Broker(_) => rows(&broker_attributes::BROKER),
             Mbean::Health(_) => rows(&broker_attributes::HEALTH),
             Mbean::Scheduler(_) => rows(&job_scheduler::ATTRIBUTES),
             Mbean::Store(_) => rows(&persistence_adapter::ATTRIBUTES),
+            Mbean::Connector(_) => rows(&connections::CONNECTOR),
+            Mbean::Connection(_) => rows(&connections::CONNECTION),
             Mbean::Destination(mbean) => rows(destination_attributes::of(mbean)),
             Mbean::Subscription(_) => rows(&subscription_attributes::ALL),
         }
@@ -209,7 +239,7 @@ impl Mbean {
     /// The names of the attributes that the user may read.
     pub fn readable_attributes(&self, server: &MbeanServer<'_>) -> Vec<&'static str> {
         let attributes = self.attributes().into_iter();
-        let readable = attributes.filter(|attribute| server.may_read(attribute));
+        let readable = attributes.filter(|it| server.has(it) && server.may_read(it));
         let names = readable.map(|attribute| attribute.name);
         names.filter(|name| self.is_exposed(name, server)).collect()
     }
@@ -221,13 +251,16 @@ impl Mbean {
 
     /// Reads one attribute.
     pub fn read(&self, name: &str, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
-        fn read<T>(
-            table: &'static [Attribute<T>],
+        fn read<T: 'static>(
+            table: impl IntoIterator<Item = &'static Attribute<T>>,
             mbean: &T,
             name: &str,
             server: &MbeanServer<'_>,
         ) -> Result<Value, JmxFailure> {
-            let found = table.iter().find(|attribute| attribute.about.name == name);
+            let found = table
+                .into_iter()
+                .find(|attribute| attribute.about.name == name);
+            let found = found.filter(|attribute| server.has(&attribute.about));
             let found = found.ok_or_else(|| JmxFailure::no_attribute(name))?;
             if !server.may_read(&found.about) {
                 let user = &server.user.login.name;
@@ -251,6 +284,8 @@ impl Mbean {
             Mbean::Health(mbean) => read(&broker_attributes::HEALTH, mbean, name, server),
             Mbean::Scheduler(mbean) => read(&job_scheduler::ATTRIBUTES, mbean, name, server),
             Mbean::Store(mbean) => read(&persistence_adapter::ATTRIBUTES, mbean, name, server),
+            Mbean::Connector(mbean) => read(&connections::CONNECTOR, mbean, name, server),
+            Mbean::Connection(mbean) => read(&connections::CONNECTION, mbean, name, server),
             Mbean::Destination(mbean) => {
                 read(destination_attributes::of(mbean), mbean, name, server)
             }
@@ -276,9 +311,13 @@ pub(super) struct MbeanServer<'r> {
     temporary_topics: OnceCell<Vec<DestinationMbean>>,
     dead_letter_queues: OnceCell<BTreeSet<Arc<str>>>,
     subscriptions: OnceCell<Vec<SubscriptionMbean>>,
+    connections: OnceCell<Vec<ConnectionMbean>>,
     jobs: OnceCell<Option<JobsById>>,
     /// `None` for queues that were deleted meanwhile.
     reports: RefCell<HashMap<QueueId, Option<QueueReport>>>,
+    usages: RefCell<HashMap<DestinationName, JmsUsageReport>>,
+    /// Destinations that a request has found, and that are not measured yet.
+    unmeasured: RefCell<BTreeSet<DestinationName>>,
 }
 
 /// Returns the value of the cell, which is made on first use.
@@ -330,8 +369,15 @@ impl<'r> MbeanServer<'r> {
             dead_letter_queues: OnceCell::new(),
             subscriptions: OnceCell::new(),
             jobs: OnceCell::new(),
+            connections: OnceCell::new(),
             reports: RefCell::default(),
+            usages: RefCell::default(),
+            unmeasured: RefCell::default(),
         })
+    }
+
+    fn has(&self, attribute: &AboutAttribute) -> bool {
+        !attribute.needs_statistics || self.broker.has_statistics_plugin
     }
 
     fn may_read(&self, attribute: &AboutAttribute) -> bool {
@@ -450,6 +496,30 @@ impl<'r> MbeanServer<'r> {
         Ok(all)
     }
 
+    pub fn connections(&self) -> Result<&[ConnectionMbean], JmxFailure> {
+        let load =
+            || connections::all(self).inspect(|all| self.budget.note(all.len() * LOOK_STEPS));
+        Ok(once(&self.connections, load)?)
+    }
+
+    /// Measures the destination on first use, together with some others that the request has found.
+    pub fn usage(&self, mbean: &DestinationMbean) -> Result<JmsUsageReport, JmxFailure> {
+        let (place, mut usages) = (mbean.place(), self.usages.borrow_mut());
+        if !usages.contains_key(&place) {
+            let mut others = self.unmeasured.borrow_mut();
+            others.remove(&place);
+            let mut places = vec![place.clone()];
+            places.extend(std::iter::from_fn(|| others.pop_first()).take(MEASURED_MAX - 1));
+            let handle = &self.user.node.control.handle;
+            let found = queries::jms_usage_reports(handle, self.namespace, places.clone())?;
+            let queues: usize = found.iter().map(|it| it.queues).sum();
+            self.budget.spend(queues * LOOK_STEPS)?;
+            usages.extend(places.into_iter().zip(found));
+        }
+        let usage = usages.get(&place).copied();
+        usage.ok_or_else(|| JmxFailure::no_mbean("the virtual host was deleted"))
+    }
+
     /// Asks for the counters of several queues at once.
     pub fn load_reports(&self, queues: &[QueueId]) -> Result<(), JmxFailure> {
         let mut reports = self.reports.borrow_mut();
@@ -474,13 +544,30 @@ impl<'r> MbeanServer<'r> {
         let queue = |mbean: &Mbean| match mbean {
             Mbean::Destination(mbean) => mbean.queue().map(|queue| queue.id),
             Mbean::Subscription(mbean) => mbean.own_queue,
-            Mbean::Broker(_) | Mbean::Health(_) | Mbean::Scheduler(_) | Mbean::Store(_) => None,
+            Mbean::Broker(_)
+            | Mbean::Health(_)
+            | Mbean::Scheduler(_)
+            | Mbean::Store(_)
+            | Mbean::Connector(_)
+            | Mbean::Connection(_) => None,
         };
+        for mbean in mbeans {
+            if let Mbean::Destination(mbean) = mbean {
+                self.unmeasured.borrow_mut().insert(mbean.place());
+            }
+        }
         let queues: Vec<QueueId> = mbeans.iter().filter_map(queue).collect();
         self.load_reports(&queues)
     }
 
-    /// In a stable order.
+    pub fn connectors_and_connections(&self) -> Result<Vec<Mbean>, JmxFailure> {
+        let found = self.connections()?.iter().cloned().map(Mbean::Connection);
+        let all = Vec::from_iter(connections::connectors(self).chain(found));
+        self.budget.spend(all.len() * NAME_STEPS)?;
+        Ok(all)
+    }
+
+    /// In a stable order, without connectors and connections.
     pub fn all(&self) -> Result<Vec<Mbean>, JmxFailure> {
         let mut all = single_mbeans();
         all.extend(self.queues().map(Mbean::Destination));
@@ -528,6 +615,15 @@ impl<'r> MbeanServer<'r> {
             true => self.all()?,
             false => self.candidates(wanted)?,
         };
+        // Most requests are for destinations, and need no list of connections.
+        if wanted
+            .property("destinationType")
+            .or(wanted.property("destinationName"))
+            .is_none()
+            && (wanted.is_pattern() || wanted.property("connector").is_some())
+        {
+            all.extend(self.connectors_and_connections()?);
+        }
         self.budget
             .spend(all.len() * (NAME_STEPS + wanted.matching_steps()))?;
         all.retain(|mbean| wanted.matches(&mbean.object_name(self)));

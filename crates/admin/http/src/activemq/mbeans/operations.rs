@@ -73,7 +73,8 @@ pub(in crate::activemq) fn of(mbean: &Mbean) -> &'static [MbeanOperation] {
             JmsDestinationType::Queue | JmsDestinationType::TempQueue => &QUEUE,
             JmsDestinationType::Topic | JmsDestinationType::TempTopic => &TOPIC,
         },
-        Mbean::Store(_) | Mbean::Subscription(_) => &[],
+        Mbean::Connector(_) => &super::connections::CONNECTOR_OPERATIONS,
+        Mbean::Store(_) | Mbean::Subscription(_) | Mbean::Connection(_) => &[],
     }
 }
 
@@ -375,6 +376,8 @@ impl OperationCall<'_> {
             | Mbean::Health(_)
             | Mbean::Scheduler(_)
             | Mbean::Store(_)
+            | Mbean::Connector(_)
+            | Mbean::Connection(_)
             | Mbean::Subscription(_) => {
                 unreachable!("an operation of a destination")
             }

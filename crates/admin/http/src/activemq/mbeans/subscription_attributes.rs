@@ -2,9 +2,10 @@
 
 use broker::counters::DeliveryCounters;
 use broker::topology::BindingTarget;
+use declarations::activemq::consumer_options::JmsConsumerOptions;
 use declarations::activemq::takeover::selector_in;
 use gateway::report::ConsumerReport;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::MbeanServer;
 use super::attribute::{Attribute, JavaType, attribute};
@@ -61,7 +62,116 @@ fn selector(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Option<Strin
     selector_in(arguments.first()?, arguments.len())
 }
 
-pub(super) static ALL: [Attribute<SubscriptionMbean>; 19] = [
+fn options(mbean: &SubscriptionMbean) -> JmsConsumerOptions {
+    let consumer = mbean.consumer.as_ref();
+    consumer.map_or_else(Default::default, |one| {
+        JmsConsumerOptions::of_arguments(&one.arguments)
+    })
+}
+
+/// The parts of the id of a JMS consumer: its connection, its session and its number.
+fn id(mbean: &SubscriptionMbean) -> Option<(&str, i64, i64)> {
+    let (rest, number) = mbean.consumer.as_ref()?.name.rsplit_once(':')?;
+    let (connection, session) = rest.rsplit_once(':')?;
+    Some((connection, session.parse().ok()?, number.parse().ok()?))
+}
+
+fn connection(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
+    let all = server.connections()?;
+    // The last MBean of a connection is that of its client id.
+    let end = all.partition_point(|it| Some(it.details.session) <= mbean.session);
+    let own = all[..end]
+        .last()
+        .filter(|it| Some(it.details.session) == mbean.session);
+    Ok(own
+        .map(|it| json!({ "objectName": it.object_name(server).to_string() }))
+        .into())
+}
+
+pub(super) static ALL: [Attribute<SubscriptionMbean>; 30] = [
+    attribute(
+        "SlowConsumer",
+        JavaType::Boolean,
+        "Whether its prefetch window is full",
+        |mbean, _| {
+            let consumer = mbean.consumer.as_ref();
+            Ok(consumer
+                .is_some_and(|one| (1..=one.unsettled).contains(&one.prefetch))
+                .into())
+        },
+    ),
+    attribute(
+        "Connection",
+        JavaType::Name,
+        "The connection of the consumer",
+        connection,
+    ),
+    attribute(
+        "ConnectionId",
+        JavaType::Text,
+        "The id of that connection",
+        |mbean, _| Ok(id(mbean).map(|it| it.0).into()),
+    ),
+    attribute(
+        "SessionId",
+        JavaType::Long,
+        "The number of its session",
+        |mbean, _| Ok(id(mbean).map_or(0, |it| it.1).into()),
+    ),
+    attribute(
+        "SubscriptionId",
+        JavaType::Long,
+        "Its number in the session",
+        |mbean, _| Ok(id(mbean).map_or(0, |it| it.2).into()),
+    ),
+    attribute(
+        "Priority",
+        JavaType::Int,
+        "Consumers with a higher one are served first",
+        |mbean, _| Ok(options(mbean).priority.into()),
+    ),
+    attribute(
+        "NoLocal",
+        JavaType::Boolean,
+        "Whether it omits the messages of its own connection",
+        |mbean, _| Ok(options(mbean).no_local.into()),
+    ),
+    attribute(
+        "Retroactive",
+        JavaType::Boolean,
+        "Whether it has asked for earlier messages of a topic",
+        |mbean, _| Ok(options(mbean).is_retroactive.into()),
+    ),
+    attribute(
+        "ConsumedCount",
+        JavaType::Long,
+        "As DequeueCounter",
+        |mbean, server| Ok(deliveries(mbean, server)?.acknowledged.into()),
+    ),
+    attribute(
+        "DiscardedCount",
+        JavaType::Long,
+        "Messages that this subscription to a topic has dropped",
+        |mbean, server| {
+            let report = mbean
+                .own_queue
+                .map(|queue| server.report(queue))
+                .transpose()?;
+            Ok(report.map_or(0, |it| it.counters.dropped).into())
+        },
+    ),
+    attribute(
+        "MaximumPendingQueueSize",
+        JavaType::Long,
+        "Messages that may wait beyond the prefetch; -1 without a limit",
+        |mbean, server| {
+            let queue = mbean
+                .own_queue
+                .and_then(|id| server.topology.queue_by_id(id));
+            let limit = queue.and_then(|it| it.spec.effective_options().pending_max);
+            Ok(limit.map_or(json!(-1), Value::from))
+        },
+    ),
     attribute(
         "ClientId",
         JavaType::Text,

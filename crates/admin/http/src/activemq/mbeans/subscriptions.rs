@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use api::request::{ListRequest, ListedObjects};
-use broker::id::QueueId;
+use broker::id::{QueueId, SessionId};
 use broker::topology::{BindingTarget, Queue};
 use control::lists::{attached_consumers, connections};
 use declarations::activemq::names::SubscriptionQueue;
@@ -24,6 +24,7 @@ pub(in crate::activemq) struct SubscriptionMbean {
     pub durable: Option<String>,
     /// `None` while it is away.
     pub consumer: Option<ConsumerReport>,
+    pub session: Option<SessionId>,
     pub user: Option<String>,
     /// The queue with the messages of this subscription alone.
     pub own_queue: Option<QueueId>,
@@ -72,7 +73,7 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<SubscriptionMbean>, Jm
         };
         match SubscriptionQueue::of(&first.spec.name) {
             Some(SubscriptionQueue::Durable { .. }) => {
-                active.insert(first.id, (consumer, user));
+                active.insert(first.id, (consumer, (session, user)));
             }
             of_topic => {
                 let (kind, destination) = match (&of_topic, first.spec.owner) {
@@ -87,6 +88,7 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<SubscriptionMbean>, Jm
                     durable: None,
                     own_queue: of_topic.map(|_| first.id),
                     consumer: Some(consumer),
+                    session: Some(session),
                     user,
                 });
             }
@@ -97,13 +99,15 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<SubscriptionMbean>, Jm
         else {
             return None;
         };
-        let (consumer, user) = active.remove(&queue.id).unzip();
+        let (consumer, login) = active.remove(&queue.id).unzip();
+        let (session, user) = login.unzip();
         Some(SubscriptionMbean {
             kind: JmsDestinationType::Topic,
             destination: server.topics_of(queue.id).join(","),
             client,
             durable: Some(name),
             consumer,
+            session,
             user: user.flatten(),
             own_queue: Some(queue.id),
         })
