@@ -14,8 +14,8 @@ use api::rabbitmq::{
 use broker::counters::{AddressCounters, QueueReport, QueueSizes};
 use broker::id::NamespaceId;
 use broker::topology::{
-    Address, AppliedPolicies, Binding, BindingTarget, Namespace, NamespaceSpec, PolicyLayer,
-    PolicySpec, Queue, QueueSpec, QueueType, Topology,
+    Address, AppliedPolicies, Binding, BindingTarget, DelayedReturns, Namespace, NamespaceSpec,
+    PolicyLayer, PolicySpec, Queue, QueueSpec, QueueType, Topology,
 };
 use declarations::rabbitmq::exchange_kind::exchange_type;
 use gateway::frontend::Peer;
@@ -95,6 +95,7 @@ pub fn queue(
                 .into()
         }),
         messages_ready_returned: is_quorum.then_some(report.returned),
+        delayed_retry: is_quorum.then(|| delayed_retry(spec)),
         oldest_age_seconds: None,
         head_message_timestamp: None,
         consumer_capacity: capacity,
@@ -111,6 +112,18 @@ pub fn queue(
         owner_pid: Some(spec.owner.map(|owner| pid::connection(node, owner))),
         typed_arguments: Some(arguments::to_typed_json(&arguments)),
     }
+}
+
+fn delayed_retry(spec: &QueueSpec) -> String {
+    let delay = spec.effective_options().returns.delay;
+    let (returns, min_ms) = match (delay.returns, delay.min_ms) {
+        (None | Some(DelayedReturns::Never), _) | (_, None) => return "disabled".to_owned(),
+        (Some(DelayedReturns::All), Some(ms)) => ("all", ms),
+        (Some(DelayedReturns::Failed), Some(ms)) => ("failed", ms),
+        (Some(DelayedReturns::NotFailed), Some(ms)) => ("returned", ms),
+    };
+    let max_ms = delay.max_ms.unwrap_or(min_ms);
+    format!("{returns} (min: {min_ms}ms, max: {max_ms}ms)")
 }
 
 /// RabbitMQ adds the type of a queue that names none.

@@ -72,6 +72,9 @@ pub struct RabbitQueue {
     /// Of quorum queues: ready messages that consumers have returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub messages_ready_returned: Option<u64>,
+    /// Of quorum queues: `disabled`, or such as `failed (min: 1000ms, max: 5000ms)`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delayed_retry: Option<String>,
     /// How long the oldest ready message has waited. RabbitMQ has no such field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_age_seconds: Option<u64>,
