@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use broker::command_batch::{
-    LeaseCommand, LeaseSource, LeaseStart, LeaseTake, TakeMode, TakeOrder, TakePreference,
+    LeaseCommand, LeaseSource, LeaseStart, LeaseTake, SubscriberId, TakeMode, TakeOrder,
+    TakePreference,
 };
 use broker::id::{Millis, PartitionId};
 use broker::limits_met::Limit;
@@ -53,7 +54,7 @@ impl RocketmqConsumer {
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
         let (mut source, topic) = pop_source(responder, named, scope)?;
         if let Some(client_id) = LitePop::parse(&request.command.ext)?.client_id {
-            source = of_subscriber(source, &client_id, scope)?;
+            source = of_client(source, &client_id, scope)?;
         }
         let is_lite = source.subscriber.is_some();
         let born_time = broker_time(header.born_time, scope);
@@ -132,7 +133,7 @@ impl RocketmqConsumer {
         let lite = LiteNotification::parse(&request.command.ext)?;
         let is_lite = lite.is_lite == Some(true);
         if is_lite {
-            source = of_subscriber(source, &lite.client_id.unwrap_or_default(), scope)?;
+            source = of_client(source, &lite.client_id.unwrap_or_default(), scope)?;
         }
         let take = LeaseTake {
             mode: TakeMode::Watch,
@@ -253,18 +254,26 @@ pub(super) fn pop_source(
 }
 
 /// The lite topics of a client, in place of the queues of `source`.
-fn of_subscriber(
+fn of_client(
     source: LeaseSource,
     client_id: &str,
     scope: &mut RocketmqScope<'_, '_>,
 ) -> Result<LeaseSource, RocketmqError> {
-    let (first, config) = (source.first, lite::bound_group(source, scope)?);
-    Ok(LeaseSource {
+    let config = lite::bound_group(source, scope)?;
+    Ok(of_subscriber(
+        source,
+        lite::subscriber_of(client_id, &config, scope),
+    ))
+}
+
+fn of_subscriber(source: LeaseSource, subscriber: SubscriberId) -> LeaseSource {
+    let first = source.first;
+    LeaseSource {
         first: PartitionId::new(first.address, first.broker_group(), 0),
         any_of: None,
-        subscriber: Some(lite::subscriber_of(client_id, &config, scope)),
+        subscriber: Some(subscriber),
         ..source
-    })
+    }
 }
 
 /// Each queue of a topic of the type `PRIORITY` has one priority. A group can spend some pops on all queues alike, so
