@@ -49,7 +49,7 @@ pub(super) enum QueryTask {
 
 #[derive(Args)]
 pub(super) struct QueryOptions {
-    /// Select Broker=NAME, Queue=NAME or Topic=NAME; the name may have wildcards
+    /// Select a Broker, Queue, Topic, Connector or Connection; the name may have wildcards
     #[arg(short = 'Q', value_name = "KIND=NAME", value_parser = predefined)]
     selected: Vec<String>,
     /// Leave these out; also written -xQQueue=NAME

@@ -116,12 +116,62 @@ pub(super) fn all(server: &MbeanServer<'_>) -> Result<Vec<ConnectionMbean>, JmxF
     Ok(all)
 }
 
-pub(super) static CONNECTOR: [Attribute<ConnectorMbean>; 1] = [attribute(
-    "StatisticsEnabled",
-    Boolean,
-    "Always true",
-    |_, _| Ok(true.into()),
-)];
+fn options(server: &MbeanServer<'_>) -> Result<config::OpenwireConfig, JmxFailure> {
+    let handle = &server.user.node.control.handle;
+    Ok(handle.ask(|view| view.config.openwire.clone())?)
+}
+
+fn steals_links(mbean: &ConnectorMbean, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
+    let port = listeners(server).into_iter().find(|it| it.0 == mbean.0);
+    let connector = options(server)?.connector(port.map_or(0, |it| it.1));
+    // MQTT's specification demands it.
+    Ok((mbean.0.starts_with("mqtt") || connector.allow_link_stealing).into())
+}
+
+pub(super) static CONNECTOR: [Attribute<ConnectorMbean>; 7] = [
+    attribute("StatisticsEnabled", Boolean, "Always true", |_, _| {
+        Ok(true.into())
+    }),
+    attribute(
+        "Started",
+        Boolean,
+        "Always true: only open listeners have an MBean",
+        |_, _| Ok(true.into()),
+    ),
+    attribute(
+        "AllowLinkStealingEnabled",
+        Boolean,
+        "Whether a new connection replaces that with its client id",
+        steals_links,
+    ),
+    attribute(
+        "UpdateClusterClients",
+        Boolean,
+        "Whether JMS clients get the addresses of other brokers",
+        |_, server| Ok(options(server)?.update_cluster_clients.into()),
+    ),
+    attribute(
+        "UpdateClusterClientsOnRemove",
+        Boolean,
+        "Whether they also get them when one is removed",
+        |_, server| Ok(options(server)?.update_cluster_clients_on_remove.into()),
+    ),
+    attribute(
+        "RebalanceClusterClients",
+        Boolean,
+        "Whether they are asked to move",
+        |_, server| Ok(options(server)?.rebalance_cluster_clients.into()),
+    ),
+    attribute(
+        "UpdateClusterFilter",
+        Text,
+        "Patterns for the names of those brokers",
+        |_, server| {
+            let filter = options(server)?.update_cluster_filter;
+            Ok(Some(filter).filter(|it| !it.is_empty()).into())
+        },
+    ),
+];
 
 pub(super) static CONNECTOR_OPERATIONS: [MbeanOperation; 1] = [operation(
     "connectionCount",
