@@ -121,19 +121,17 @@ impl GroupSearch<'_> {
     }
 }
 
-/// The values of an attribute; none if the entry cannot be read.
+/// The values of an attribute; `None` if the entry cannot be read.
 pub(super) async fn attribute(
     dn: LdapDn,
     name: &str,
     searcher: Searcher<'_>,
     session: &mut DirectorySession<'_>,
-) -> Result<Vec<String>, BackendFailure> {
+) -> Result<Option<Vec<String>>, BackendFailure> {
     let search = DirectorySearch::of_entry(dn).reading([name]);
     match session.search(searcher, &search).await? {
-        SearchOutcome::Found(found) => found
-            .first()
-            .map_or(Ok(Vec::new()), |it| all_values(it, name)),
-        SearchOutcome::NoBase(_) | SearchOutcome::TooMany => Ok(Vec::new()),
+        SearchOutcome::Found(found) => found.first().map(|it| all_values(it, name)).transpose(),
+        SearchOutcome::NoBase(_) | SearchOutcome::TooMany => Ok(None),
     }
 }
 
@@ -192,7 +190,9 @@ async fn attributes(
         let known = found.remove(&ComparableDn::of(dn.as_str()));
         values.extend(match known {
             Some(entry) => all_values(&entry, name)?,
-            None => attribute(dn, name, searcher, session).await?,
+            None => attribute(dn, name, searcher, session)
+                .await?
+                .unwrap_or_default(),
         });
     }
     Ok(values)
@@ -261,9 +261,11 @@ impl LdapDirectory {
             (None, _) => FoundGroups::default(),
         };
         if let Some(name) = &config.role_attribute {
-            found
-                .names
-                .extend(attribute(user.dn.clone(), name, searcher()?, session).await?);
+            found.names.extend(
+                attribute(user.dn.clone(), name, searcher()?, session)
+                    .await?
+                    .unwrap_or_default(),
+            );
         }
         found.names.sort();
         found.names.dedup();

@@ -57,9 +57,9 @@ enum DirectoryFact {
 enum QueryVerdict {
     Yes,
     No,
-    /// An entry does not exist, or `for` has no case. In `and` and `or`, it counts as `No` unless it is the last.
+    /// An entry does not exist, or `for` has no case. It never becomes `No`, which `not` would turn into `Yes`.
     Undefined,
-    /// The negation of `Undefined`, at which RabbitMQ stops the whole query.
+    /// The negation of `Undefined`, at which RabbitMQ 4.3.6 stops the whole query.
     Aborted,
 }
 
@@ -250,25 +250,22 @@ impl QueryDecider {
                     QueryVerdict::Undefined | QueryVerdict::Aborted => QueryVerdict::Aborted,
                 },
                 LdapQuery::All(queries) => {
-                    let mut verdict = QueryVerdict::Yes;
                     for inner in queries {
-                        verdict = match verdict {
-                            QueryVerdict::Yes => self.evaluate(inner, values, session).await?,
-                            QueryVerdict::No | QueryVerdict::Undefined => QueryVerdict::No,
-                            QueryVerdict::Aborted => break,
-                        };
+                        let verdict = self.evaluate(inner, values, session).await?;
+                        if verdict != QueryVerdict::Yes {
+                            return Ok(verdict);
+                        }
                     }
-                    verdict
+                    QueryVerdict::Yes
                 }
                 LdapQuery::Any(queries) => {
                     let mut verdict = QueryVerdict::No;
                     for inner in queries {
-                        verdict = match verdict {
-                            QueryVerdict::Yes | QueryVerdict::Aborted => break,
-                            QueryVerdict::No | QueryVerdict::Undefined => {
-                                self.evaluate(inner, values, session).await?
-                            }
-                        };
+                        match self.evaluate(inner, values, session).await? {
+                            last @ (QueryVerdict::Yes | QueryVerdict::Aborted) => return Ok(last),
+                            QueryVerdict::Undefined => verdict = QueryVerdict::Undefined,
+                            QueryVerdict::No => {}
+                        }
                     }
                     verdict
                 }
@@ -279,6 +276,9 @@ impl QueryDecider {
                     let right = self
                         .texts(right, LdapTemplate::text, values, session)
                         .await?;
+                    let (Some(left), Some(right)) = (left, right) else {
+                        return Ok(QueryVerdict::Undefined);
+                    };
                     match (&left[..], &right[..]) {
                         ([one], many) | (many, [one]) => many.contains(one).into(),
                         _ => (!left.is_empty() && left == right).into(),
@@ -291,28 +291,30 @@ impl QueryDecider {
                     let patterns = self
                         .texts(patterns, LdapTemplate::pattern, values, session)
                         .await?;
-                    any_match(&texts, &patterns)
+                    let both = texts.zip(patterns);
+                    both.map_or(QueryVerdict::Undefined, |it| any_match(&it.0, &it.1))
                 }
             })
         })
     }
 
+    /// `None` for the attribute of an entry that does not exist.
     async fn texts(
         &self,
         operand: &QueryOperand,
         fill: fn(&LdapTemplate, &LdapValues<'_>) -> String,
         values: &LdapValues<'_>,
         session: &mut DirectorySession<'_>,
-    ) -> Result<Vec<String>, BackendFailure> {
+    ) -> Result<Option<Vec<String>>, BackendFailure> {
         let lookup = match operand {
-            QueryOperand::Text(template) => return Ok(vec![fill(template, values)]),
+            QueryOperand::Text(template) => return Ok(Some(vec![fill(template, values)])),
             QueryOperand::Attribute(entry, name) => {
                 FactLookup::Attribute(entry.dn(values), name.clone())
             }
         };
         Ok(match &*self.fact(lookup, session).await? {
-            DirectoryFact::Values(texts) => texts.clone(),
-            DirectoryFact::Holds(_) | DirectoryFact::Groups(_) => Vec::new(),
+            DirectoryFact::Values(texts) => Some(texts.clone()),
+            DirectoryFact::Holds(_) | DirectoryFact::Groups(_) => None,
         })
     }
 
@@ -352,7 +354,8 @@ impl QueryDecider {
             },
             FactLookup::Attribute(dn, name) => {
                 let values = groups::attribute(dn.clone(), name, searcher, session).await?;
-                return Ok(DirectoryFact::Values(values));
+                let missing = DirectoryFact::Holds(QueryVerdict::Undefined);
+                return Ok(values.map_or(missing, DirectoryFact::Values));
             }
             FactLookup::Nested(name, scope) => {
                 let listing = |member: LdapVariable| {
