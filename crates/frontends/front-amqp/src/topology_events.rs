@@ -155,9 +155,8 @@ pub(crate) fn of(
         {
             Vec::new()
         }
-        TopologyFact::ParameterSet { name, value } => {
-            let headers = global_parameter(name).with("value", parameter::field(value));
-            vec![("parameter.set", headers)]
+        TopologyFact::ParameterSet { name, .. } => {
+            vec![("parameter.set", global_parameter(name))]
         }
         TopologyFact::ParameterRemoved { name } => {
             vec![("parameter.cleared", global_parameter(name))]
