@@ -135,6 +135,8 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/auth/attempts/{node}/source":
         get(Monitoring, members::login_attempts_by_source, "Logins by source: none are counted"),
         delete(Administrator, members::reset_login_attempts, "Sets the count of logins to 0");
+    "/auth/hash_password":
+        ask(Administrator, users::hash_posted_password, "A salted hash of the password in the body");
     "/auth/hash_password/{password}":
         get(Administrator, users::hash_password, "A salted hash of a password");
     "/reset": delete(Administrator, overview::reset_statistics, "Forgets all statistics");

@@ -189,7 +189,17 @@ pub(super) fn log_in(request: &ApiRequest) -> ApiResult<RabbitLogin> {
 }
 
 pub(super) fn hash_password(request: &ApiRequest) -> ApiResult<RabbitPasswordHash> {
-    let hash = password::rabbitmq_hash(request.path("password").as_bytes());
+    reply_hash(request.path("password"))
+}
+
+pub(super) fn hash_posted_password(request: &ApiRequest) -> ApiResult<RabbitPasswordHash> {
+    let fields = request.fields(&["password"], &[])?;
+    let clear = fields.get("password").and_then(Value::as_str);
+    reply_hash(clear.ok_or_else(|| ApiError::bad_request("password must be a string"))?)
+}
+
+fn reply_hash(clear: &str) -> ApiResult<RabbitPasswordHash> {
+    let hash = password::rabbitmq_hash(clear.as_bytes());
     let hash = hash.map_err(|error| ApiError::unavailable(error.to_string()))?;
     Ok(ApiReply::json(&RabbitPasswordHash { ok: hash }))
 }

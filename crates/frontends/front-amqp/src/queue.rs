@@ -8,7 +8,8 @@ use broker::event::{CommandAnswer, QueueStatus};
 use broker::id::QueueId;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::{BindingTargetName, QueueType, TopologyAnswer, TopologyChange};
-use declarations::predeclared::{GENERATED_PREFIX, is_reserved_name};
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::arguments::name_prefix;
 use declarations::rabbitmq::error::AmqpError;
 use declarations::rabbitmq::exchange::{BindingEnds, stripped};
 use declarations::rabbitmq::queue::QueueDeclaration;
@@ -232,7 +233,7 @@ impl AmqpConnection {
         let is_ours = name.is_empty();
         if is_ours {
             let rights = self.client.rights();
-            name = rights.generated_name(GENERATED_PREFIX, scope.cx);
+            name = rights.generated_name(&name_prefix(arguments)?, scope.cx);
         }
         let is_shared = durable && !exclusive && !auto_delete;
         let declaration = QueueDeclaration {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use amqp::frame::{Frame, Split};
 use amqp::{AmqpEvent, ChannelNumber, Content, FrameMax, Method, PropertiesRef, encode};
-use declarations::predeclared::{DIRECT_REPLY_TO, GENERATED_PREFIX};
+use declarations::predeclared::DIRECT_REPLY_TO;
+use declarations::rabbitmq::arguments::name_prefix;
 use declarations::rabbitmq::exchange::stripped;
 use declarations::rabbitmq::message_properties::ExtraKeys;
 use declarations::rabbitmq::sharding;
@@ -164,8 +165,9 @@ impl AmqpConnection {
                 queue, arguments, ..
             } => {
                 let name = Some(declared(queue)).filter(|name| !name.is_empty());
-                let name = name.unwrap_or_else(|| rehearsal.generated_name(GENERATED_PREFIX));
-                rehearsal.needs_declared_queue(&name, arguments)
+                let generated = || Some(rehearsal.generated_name(&name_prefix(arguments).ok()?));
+                let name = name.or_else(generated);
+                name.is_some_and(|name| rehearsal.needs_declared_queue(&name, arguments))
             }
             Method::QueueBind {
                 queue,

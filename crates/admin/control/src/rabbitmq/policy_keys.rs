@@ -271,6 +271,14 @@ pub(super) static KEYS: &[Key] = &[
         .for_operators()
         .not_for(&[CLASSIC, STREAM])
         .without_effect(ONE_COPY_PER_NODE),
+    key(
+        "member-placement-tag",
+        is_text,
+        "member-placement-tag value",
+    )
+    .for_operators()
+    .not_for(&[CLASSIC, STREAM])
+    .without_effect(ONE_COPY_PER_NODE),
     key(TIMELINE, Value::is_boolean, "timeline value").for_operators(),
     key(
         DEDUPLICATION,

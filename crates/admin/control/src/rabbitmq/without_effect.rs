@@ -5,7 +5,7 @@
 
 use api::ignored::quoted_key;
 use config::spelling::closest;
-use declarations::rabbitmq::arguments::queue_argument_names;
+use declarations::rabbitmq::arguments::{PLACEMENT_TAG, queue_argument_names};
 use serde_json::{Map, Value};
 
 use super::policy_keys::ONE_COPY_PER_NODE;
@@ -25,7 +25,7 @@ const TAGS: [&str; 5] = [
 
 pub fn of_queue(arguments: &Map<String, Value>) -> Vec<String> {
     let names = || arguments.keys().map(String::as_str);
-    let is_mirroring = |name: &&str| name.starts_with("x-ha-");
+    let is_mirroring = |name: &&str| name.starts_with("x-ha-") || *name == PLACEMENT_TAG;
     let is_policy_key = |name: &&str| ONLY_IN_POLICIES.contains(&name.trim_start_matches("x-"));
     let known = Vec::from_iter(queue_argument_names());
     let mut warnings = misspelt(

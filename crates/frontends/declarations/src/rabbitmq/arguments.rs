@@ -3,6 +3,7 @@
 //! Like RabbitMQ, this module checks the arguments that it knows, refuses those of other queue
 //! types, and stores unknown ones unchecked.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use amqp::{AmqpValueRef, TableRef};
@@ -14,12 +15,16 @@ use broker::topology::{
 use super::error::{self, AmqpError};
 use super::queue_history::{self, HISTORY, HISTORY_BYTES};
 use super::{deduplication, older_behaviour, queue_type, stream};
+use crate::predeclared::{GENERATED_PREFIX, is_reserved_name};
 
 /// Ten years, in milliseconds.
 const DURATION_MS_MAX: i64 = 315_360_000_000;
 
 const SINGLE_ACTIVE: &str = "x-single-active-consumer";
 pub const ALTERNATE: &str = "alternate-exchange";
+pub const PLACEMENT_TAG: &str = "x-member-placement-tag";
+const NAME_PREFIX: &str = "x-name-prefix";
+const NAME_PREFIX_BYTES_MAX: usize = 64;
 const DEAD_LETTER_ADDRESS: &str = "x-dead-letter-exchange";
 const DEAD_LETTER_KEY: &str = "x-dead-letter-routing-key";
 
@@ -89,7 +94,9 @@ const QUEUE_ARGUMENTS: &[(&str, ArgumentRule)] = &[
     ("x-max-age", ArgumentRule::Age),
     ("x-stream-max-segment-size-bytes", ArgumentRule::NotNegative),
     ("x-stream-filter-size-bytes", ArgumentRule::NotNegative),
+    (stream::INITIAL_OFFSET, ArgumentRule::NotNegative),
     ("x-initial-cluster-size", ArgumentRule::Positive),
+    (PLACEMENT_TAG, ArgumentRule::Text),
     (
         "x-queue-leader-locator",
         ArgumentRule::OneOf {
@@ -110,9 +117,26 @@ const QUEUE_ARGUMENTS: &[(&str, ArgumentRule)] = &[
 pub fn queue_argument_names() -> impl Iterator<Item = &'static str> {
     let checked = QUEUE_ARGUMENTS.iter().map(|(name, _)| *name);
     checked
-        .chain([queue_type::QUEUE_TYPE])
+        .chain([queue_type::QUEUE_TYPE, NAME_PREFIX])
         .chain(deduplication::ARGUMENTS)
         .chain(older_behaviour::ARGUMENTS)
+}
+
+/// How the name begins that the server chooses for a queue with these arguments.
+pub fn name_prefix(table: TableRef<'_>) -> Result<Cow<'static, str>, AmqpError> {
+    let asked = table.find(NAME_PREFIX).and_then(|it| it.as_long_string());
+    let Some(asked) = asked.filter(|it| !it.is_empty()) else {
+        return Ok(GENERATED_PREFIX.into());
+    };
+    if asked.len() > NAME_PREFIX_BYTES_MAX {
+        let text = format!("{NAME_PREFIX} must not be longer than {NAME_PREFIX_BYTES_MAX} bytes");
+        return Err(AmqpError::precondition(text));
+    }
+    let prefix = String::from_utf8_lossy(asked).replace(['\r', '\n'], "") + "-";
+    if is_reserved_name(&prefix) && prefix != GENERATED_PREFIX {
+        return Err(AmqpError::reserved_prefix("queue", &prefix));
+    }
+    Ok(prefix.into())
 }
 
 /// Checks the arguments of a new queue.

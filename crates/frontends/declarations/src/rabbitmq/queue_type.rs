@@ -61,6 +61,7 @@ pub(super) fn arguments(queue_type: QueueType) -> &'static [&'static str] {
             "x-delayed-retry-type",
             "x-delayed-retry-min",
             "x-delayed-retry-max",
+            "x-member-placement-tag",
             HISTORY,
             HISTORY_BYTES,
         ],
@@ -70,6 +71,7 @@ pub(super) fn arguments(queue_type: QueueType) -> &'static [&'static str] {
             "x-max-age",
             "x-stream-max-segment-size-bytes",
             "x-stream-filter-size-bytes",
+            "x-stream-initial-offset",
             "x-initial-cluster-size",
             "x-queue-leader-locator",
             // RabbitMQ has single active consumers of streams only in its stream protocol.

@@ -14,6 +14,7 @@ use super::equivalence::erlang;
 use super::error::{self, AmqpError};
 
 pub(super) const MAX_AGE: &str = "x-max-age";
+pub(super) const INITIAL_OFFSET: &str = "x-stream-initial-offset";
 const SEGMENT_SIZE: &str = "x-stream-max-segment-size-bytes";
 const FILTER_SIZE: &str = "x-stream-filter-size-bytes";
 const OFFSET: &str = "x-stream-offset";
@@ -47,6 +48,11 @@ pub(super) fn check_sizes(table: TableRef<'_>) -> Result<(), AmqpError> {
     let size = |key| table.find(key).and_then(|value| value.as_int());
     if size(SEGMENT_SIZE).is_some_and(|size| size > SEGMENT_SIZE_MAX) {
         let text = format!("Exceeded max value for {SEGMENT_SIZE}");
+        return Err(AmqpError::precondition(text));
+    }
+    if size(INITIAL_OFFSET).is_some_and(|offset| offset != 0) {
+        let text =
+            format!("the argument '{INITIAL_OFFSET}' is not supported: a stream begins at 0");
         return Err(AmqpError::precondition(text));
     }
     if size(FILTER_SIZE).is_some_and(|size| !FILTER_SIZES.contains(&size)) {

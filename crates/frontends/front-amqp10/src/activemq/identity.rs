@@ -17,6 +17,7 @@ use crate::outgoing::OutgoingLink;
 use crate::scope::Amqp10Scope;
 
 pub(super) const SOLE_CONNECTION: &str = "sole-connection-for-container";
+const CLOSE_EXISTING: u64 = 1;
 
 pub(crate) struct JmsClient {
     /// Made at its first use.
@@ -91,6 +92,12 @@ impl JmsClient {
 /// The client has entered its virtual host. An error refuses the connection.
 pub(crate) fn opened(open: &Open<'_>, scope: &mut Amqp10Scope<'_, '_>) -> Result<(), Amqp10Error> {
     if open.desired_capabilities.contains(SOLE_CONNECTION) {
+        let policy = open.properties.get("sole-connection-enforcement-policy");
+        if policy.is_some_and(|it| it.as_integer::<u64>() == Some(CLOSE_EXISTING)) {
+            return Err(Amqp10Error::not_implemented(
+                "the policy close-existing for a sole connection",
+            ));
+        }
         scope.claim_client_id()?;
         scope.client.jms.keep_client_id();
         scope.client.jms.follows_mapping = true;

@@ -6,6 +6,7 @@ use amqp10::{DeliveryState, Disposition, Outcome, Role, Value, write_disposition
 use broker::command_batch::{AnnotatedOutcome, DeliveryOutcome, Positions};
 use broker::id::{Millis, Position, QueueId};
 use formats::amqp10::delivery::merge_annotations;
+use formats::view::DELIVERY_TIME;
 
 use super::unsettled::SentDelivery;
 use super::without_details;
@@ -16,8 +17,6 @@ use crate::rabbitmq::consumer_timeout;
 use crate::scope::Amqp10Scope;
 use crate::session::Amqp10Session;
 
-/// In `modified`, it names the time of the next delivery from a quorum queue.
-const DELIVERY_TIME: &str = "x-opt-delivery-time";
 /// 100 years, as for delayed messages.
 const DELAY_MS_MAX: u64 = 100 * 365 * 24 * 3_600_000;
 

@@ -7,6 +7,9 @@ use super::Amqp10Session;
 use crate::error::Amqp10Error;
 use crate::scope::Amqp10Scope;
 
+/// With this property, a client of RabbitMQ asks for certain messages that it has returned with a delay.
+const DEFERRAL_TOKENS: &str = "rabbitmq:deferral-tokens";
+
 impl Amqp10Session {
     pub(super) fn flow(
         &mut self,
@@ -21,6 +24,14 @@ impl Amqp10Session {
             }
             return Ok(());
         };
+        if flow.properties.get(DEFERRAL_TOKENS).is_some() {
+            self.fail_link(
+                handle,
+                &Amqp10Error::not_implemented(DEFERRAL_TOKENS),
+                scope,
+            );
+            return Ok(());
+        }
         if let Some(link) = self.outgoing.get_mut(&handle) {
             link.credit.update(flow);
             if link.credit.mark_stale() {
