@@ -542,3 +542,53 @@ fn modified_names_the_time_of_a_retry_in_a_quorum_queue() {
         assert_eq!(frames, "transfer 0 work", "{asked_ms}");
     }
 }
+
+#[test]
+fn a_quorum_queue_delivers_at_the_annotated_time_and_not_for_a_token() {
+    let node = &mut node();
+    let mut peer = manager(node);
+    peer.declare(node, "jobs", &[QUORUM]);
+    peer.attach(node, sender(0, "/queues/jobs"));
+    let due = Value::Timestamp(node.now().0.cast_signed() + 4000);
+    let annotations = [(Value::Symbol("x-opt-delivery-time"), due)];
+    let mut payload = Vec::new();
+    write_section(
+        descriptor::MESSAGE_ANNOTATIONS,
+        Value::Map(Map::of(&annotations)),
+        &mut payload,
+    );
+    write_section(descriptor::DATA, Value::Binary(b"work"), &mut payload);
+    let transfer = peer.new_transfer(0);
+    peer.transfer(node, transfer, &payload);
+    let mut worker = Amqp10Peer::open(node);
+    worker.attach(node, receiver(0, "/queues/jobs"));
+    assert_eq!(worker.flow(node, credit(0, 0, 9)), "");
+    node.advance_time(3999);
+    assert_eq!(worker.read(node), "");
+    node.advance_time(1);
+    assert_eq!(worker.read(node), "transfer 0 work");
+    let tokens = [(Value::Symbol("rabbitmq:deferral-tokens"), Value::Null)];
+    let flow = Flow {
+        properties: Map::of(&tokens),
+        ..credit(0, 1, 9)
+    };
+    let answer = worker.flow(node, flow);
+    assert!(answer.contains("amqp:not-implemented"), "{answer}");
+}
+
+#[test]
+fn a_sole_connection_cannot_ask_to_replace_another() {
+    let node = &mut node();
+    let policy = [(
+        Value::Symbol("sole-connection-enforcement-policy"),
+        Value::Uint(1),
+    )];
+    let open = amqp10::Open {
+        container_id: "one",
+        desired_capabilities: Symbols::of(&["sole-connection-for-container"]),
+        properties: Map::of(&policy),
+        ..amqp10::Open::default()
+    };
+    let answer = Amqp10Peer::connect(node).log_in(node, "guest", "guest", open);
+    assert!(answer.contains("close amqp:not-implemented"), "{answer}");
+}

@@ -147,3 +147,28 @@ pub(super) fn discovery_url(issuer: &str, path: Option<&str>) -> String {
 pub(super) fn is_same_issuer(one: &str, other: &str) -> bool {
     one.trim_end_matches('/') == other.trim_end_matches('/')
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_document_must_name_its_own_issuer_and_endpoints_with_tls() {
+        for (url, fits, has_tls) in [
+            ("https://id.example/shop", true, true),
+            ("https://id.example/shop/", true, true),
+            ("https://id.example/sho", false, true),
+            ("https://other.example/shop", false, true),
+            ("http://id.example/shop", false, false),
+        ] {
+            let metadata = ProviderMetadata {
+                issuer: Some(url.into()),
+                token_endpoint: Some(url.into()),
+                ..ProviderMetadata::default()
+            };
+            let own = discovery_url("https://id.example/shop", None);
+            let found = (metadata.has_issuer_of(&own), metadata.has_only_https());
+            assert_eq!(found, (fits, has_tls), "{url}");
+        }
+    }
+}

@@ -546,3 +546,24 @@ fn a_node_has_the_address_of_its_env_file_and_the_ports_of_its_plugins() {
         "::1:5672 ::1:15674"
     );
 }
+
+#[test]
+fn a_further_http_port_opens_only_beside_the_first() {
+    let further = |text: &str| {
+        let listeners = config(text).listeners;
+        let ports = listeners.further_ports();
+        Vec::from_iter(ports.map(|(name, port, hosts)| format!("{name} {}:{port}", hosts[0])))
+    };
+    let line = "management.listeners.tcp.1 = 127.0.0.2:8080";
+    assert_eq!(further(line), ["management 127.0.0.2:8080"]);
+    assert_eq!(
+        further(&format!("{line}\nmanagement.disable_basic_auth = true")),
+        [""; 0]
+    );
+    assert_eq!(further("prometheus.listeners.tcp.1 = 15692"), [""; 0]);
+    assert!(
+        translate("listeners.tcp.1 = unix:/run/a.sock:0")
+            .check()
+            .is_err()
+    );
+}

@@ -219,3 +219,14 @@ fn a_sign_on_without_a_provider_is_left_out_and_tokens_are_checked() {
         assert_eq!(found.console.client_id.is_some(), has_sign_on);
     }
 }
+
+#[test]
+fn the_checks_of_a_discovery_document_are_taken() {
+    let found = translated(
+        "auth_oauth2.resource_server_id = rabbitmq
+        auth_oauth2.issuer = https://id.example
+        auth_oauth2.discovery.verify_issuer = true
+        auth_oauth2.discovery.verify_https_endpoints = true",
+    );
+    assert!(found.is_ok_and(|it| it.verify_discovered_issuer && it.verify_discovered_https));
+}
