@@ -304,6 +304,17 @@ fn temporary_topics_absent_subscribers_and_dead_letter_queues_have_their_values(
         json!(["convert_string_expressions:n = '1'", 1, 0])
     );
 
+    // Only a user with the tag `monitoring` sees the connections of others.
+    done_with_password(dir.path(), "user add ann --tags=management", "secret\n");
+    done(dir.path(), "permission set ann .* .* .*");
+    let search = json!({ "type": "search", "mbean": format!("{BROKER},connectionName=c,*") });
+    let found = |login| {
+        post(api, login, "", &search)["value"]
+            .as_array()
+            .map(Vec::len)
+    };
+    assert_eq!([ADMIN, "ann:secret"].map(found), [Some(1), Some(0)]);
+
     let arguments = json!({ "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "failed" });
     let queues = json!([
         { "vhost": "/", "name": "failed" },
