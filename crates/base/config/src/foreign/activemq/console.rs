@@ -168,7 +168,7 @@ impl XmlTranslator<'_> {
                 }
                 "enableOCSP" | "enableCRLDP" | "needClientAuth" if !is_on(text) => Taken(USUAL.into()),
                 "enableOCSP" | "enableCRLDP" => {
-                    Refused("Troika asks no server whether a certificate is revoked; name a list in crlPath".into())
+                    Refused("Troika asks no server whether a certificate is revoked; remove this, and use crlPath".into())
                 }
                 "certAlias" | "alias" => Changed("of several keys in a store, the first is used".into()),
                 "needClientAuth" => take(true.into()),
