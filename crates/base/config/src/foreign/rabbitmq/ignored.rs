@@ -95,6 +95,34 @@ const FULFILLED: &ReasonedKeys = &[
     ),
 ];
 
+/// They bound a cost, which Troika bounds in another way.
+const REPLACED: &ReasonedKeys = &[
+    (
+        "Troika's fixed limits for names and definitions apply instead; see docs/reference/limits.md",
+        "policies runtime_parameters.global",
+    ),
+    (
+        "the value is not used, and an answer has at most 64 MB of messages",
+        "management.polling_consumer",
+    ),
+    (
+        "the value is not used, and mqtt.max_packet_size limits a packet as a whole",
+        "mqtt.max_topic_filters_per_packet mqtt.max_user_properties_per_packet",
+    ),
+    (
+        "the value is not used, and a subscription may have a prefetch of 65,535",
+        "stomp.max_prefetch_count",
+    ),
+    (
+        "Troika's own limits for a backend apply instead; see docs/reference/login-backends.md",
+        "auth_http.pool_size auth_http.max_get_query_size",
+    ),
+    (
+        "the value is not used, and the ports open as soon as the server is ready",
+        "listeners.startup_delay",
+    ),
+];
+
 /// The server is as safe without them.
 const OMITTED: &ReasonedKeys = &[
     (
@@ -116,11 +144,6 @@ const OMITTED: &ReasonedKeys = &[
     (
         "Troika limits the number of retained messages itself, and `troika limit` shows it",
         "mqtt.retained_message_store.* mqtt.retained_message_store_max_*",
-    ),
-    (
-        "Troika has its own limits for this, which docs/reference/limits.md lists",
-        "policies runtime_parameters.global management.polling_consumer mqtt.max_topic_filters_per_packet \
-         mqtt.max_user_properties_per_packet stomp.max_prefetch_count auth_http.pool_size auth_http.max_get_query_size",
     ),
     (
         "Troika reads interceptors only from the keys of rabbitmq.conf; set them there, or in [interceptors]",
@@ -204,12 +227,11 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
 
 /// Keys whose usual values ask for nothing: each with those values, and with the reason why another one is left out.
 #[rustfmt::skip]
-const OMITTED_UNLESS_USUAL: [(&str, &str, &str); 15] = [
+const OMITTED_UNLESS_USUAL: [(&str, &str, &str); 14] = [
     ("log.exchange", "false off", "Troika has no amq.rabbitmq.log; use `troika log --follow`"),
     ("event_exchange.protocol", "amqp_0_9_1", "events are messages of AMQP 0-9-1, with their fields in headers"),
     ("event_exchange.runtime_parameters.include_value", "false", "no event has the value of a parameter"),
     ("consumer_timeout_response", "notify_consumer", "a consumer is cancelled if its client understands that"),
-    ("listeners.startup_delay", "0", "the ports open as soon as the server is ready"),
     ("server_properties", "none", "Troika adds nothing to the properties that it tells clients"),
     ("trace_vhosts", "none", "run `rabbitmqctl trace_on`, or set tracing in the definitions of the virtual host"),
     ("stomp.trailing_lf", "true", "each STOMP frame ends with a line feed"),
@@ -263,6 +285,7 @@ fn listed(key: &str) -> Option<KeyOutcome> {
     let refused = reason(REFUSED, key).map(KeyOutcome::Refused);
     refused
         .or_else(|| reason(FULFILLED, key).map(|how| fulfilled(&how)))
+        .or_else(|| reason(REPLACED, key).map(KeyOutcome::Changed))
         .or_else(|| reason(OMITTED, key).map(KeyOutcome::Omitted))
         .or_else(|| reason(WITHOUT_EFFECT, key).map(KeyOutcome::WithoutEffect))
 }
