@@ -330,7 +330,6 @@ pub struct JmsUsageReport {
     /// How many queues were measured.
     pub queues: usize,
     pub counters: QueueCounters,
-    pub unsettled: u64,
     /// Producers that have named the destination when they were opened.
     pub producers: u64,
     /// The limit is 0 if there is none.

@@ -282,7 +282,6 @@ impl CoordinatorScope<'_, '_> {
         JmsUsageReport {
             queues: queues.len(),
             counters: sums.counters,
-            unsettled: sums.unsettled,
             producers: u64::try_from(jms.producers.of(place)).unwrap_or(0),
             memory: UsedBytes { used, limit },
             persistent_bytes: sizes.map(|sizes| sizes.persistent_bytes).sum(),

@@ -46,7 +46,7 @@ fn names<'a>(
     mbeans: impl Iterator<Item = &'a DestinationMbean>,
 ) -> Value {
     mbeans
-        .map(|mbean| json!({ "objectName": mbean.object_name(server).to_string() }))
+        .map(|mbean| mbean.object_name(server).to_json())
         .collect()
 }
 
@@ -61,7 +61,7 @@ fn subscriber_names(
 ) -> Result<Value, JmxFailure> {
     let wanted = server.subscriptions()?.iter().filter(|one| is_wanted(one));
     Ok(wanted
-        .map(|one| json!({ "objectName": one.object_name(server).to_string() }))
+        .map(|one| one.object_name(server).to_json())
         .collect())
 }
 
@@ -301,7 +301,7 @@ pub(super) static BROKER: [BrokerAttribute; 38] = [
         "The scheduler",
         |_, server| {
             let name = super::job_scheduler::object_name(server);
-            Ok(json!({ "objectName": name.to_string() }))
+            Ok(name.to_json())
         },
     ),
     machine_attribute(

@@ -10,7 +10,7 @@ use control::lists::connections;
 use control::queries::ConnectionDetails;
 use gateway::frontend::Protocol;
 use gateway::report::ConnectionState;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::attribute::JavaType::{Boolean, Int, Long, Names, Text};
 use super::attribute::{Attribute, attribute};
@@ -195,9 +195,7 @@ fn is_connected(mbean: &ConnectionMbean, _: &MbeanServer<'_>) -> Result<Value, J
 fn consumers(mbean: &ConnectionMbean, server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
     let all = server.subscriptions()?.iter();
     let its = all.filter(|one| one.session == Some(mbean.details.session));
-    Ok(its
-        .map(|one| json!({ "objectName": one.object_name(server).to_string() }))
-        .collect())
+    Ok(its.map(|one| one.object_name(server).to_json()).collect())
 }
 
 pub(super) static CONNECTION: [Attribute<ConnectionMbean>; 8] = [

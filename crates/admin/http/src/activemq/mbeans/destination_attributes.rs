@@ -4,7 +4,7 @@
 //! a topic's deliveries are those of its present subscriptions.
 
 use broker::counters::QueueReport;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::attribute::{Attribute, JavaType, attribute, machine_attribute, statistics_attribute};
 use super::broker_attributes::{disk, percent};
@@ -35,9 +35,7 @@ fn subscriptions(
 ) -> Result<Vec<Value>, JmxFailure> {
     let all = server.subscriptions()?.iter();
     let its = all.filter(|one| one.kind == mbean.kind && one.destination == *mbean.name);
-    Ok(its
-        .map(|one| json!({ "objectName": one.object_name(server).to_string() }))
-        .collect())
+    Ok(its.map(|one| one.object_name(server).to_json()).collect())
 }
 
 const NAME: DestinationAttribute = attribute(
@@ -86,7 +84,13 @@ static SUBSCRIBED: [DestinationAttribute; 7] = [
         "InFlightCount",
         JavaType::Long,
         "Messages that subscribers have not acknowledged yet",
-        |mbean, server| Ok(server.usage(mbean)?.unsettled.into()),
+        |mbean, server| {
+            // The broker settles the deliveries to a non-durable subscriber at once, so only its report has them.
+            let all = server.subscriptions()?.iter();
+            let its = all.filter(|one| one.kind == mbean.kind && one.destination == *mbean.name);
+            let held = its.filter_map(|one| Some(u64::from(one.consumer.as_ref()?.unsettled)));
+            Ok(held.sum::<u64>().into())
+        },
     ),
     attribute(
         "DispatchCount",

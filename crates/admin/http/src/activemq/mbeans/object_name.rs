@@ -72,6 +72,11 @@ impl ObjectName {
         }
     }
 
+    /// As the value of an attribute. Jolokia sorts the keys, and scripts take the parts by their places.
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({ "objectName": self.canonical() })
+    }
+
     pub fn property(&self, key: &str) -> Option<&str> {
         let mut properties = self.properties.iter();
         let found = properties.find(|(known, _)| known == key)?;

@@ -83,9 +83,7 @@ fn connection(mbean: &SubscriptionMbean, server: &MbeanServer<'_>) -> Result<Val
     let own = all[..end]
         .last()
         .filter(|it| Some(it.details.session) == mbean.session);
-    Ok(own
-        .map(|it| json!({ "objectName": it.object_name(server).to_string() }))
-        .into())
+    Ok(own.map(|it| it.object_name(server).to_json()).into())
 }
 
 pub(super) static ALL: [Attribute<SubscriptionMbean>; 30] = [
