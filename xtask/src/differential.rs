@@ -230,6 +230,8 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::Activemq => compare
             .arg(folder.join("compare_activemq.py"))
             .arg(format!("activemq={}", original.ports.activemq_api()))
+            .arg(format!("activemq_stomp={}", original.ports.stomp()))
+            .arg(format!("stomp={}", troika.ports.stomp()))
             .arg(format!("activemq_api={}", troika.ports.activemq_api())),
     };
     let status = compare

@@ -1,4 +1,4 @@
-<!-- A broker of ActiveMQ for `cargo xtask differential activemq`. OPENWIRE and DATA are replaced. -->
+<!-- A broker of ActiveMQ for `cargo xtask differential activemq`. OPENWIRE, STOMP and DATA are replaced. -->
 <beans xmlns="http://www.springframework.org/schema/beans"
        xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
        xsi:schemaLocation="http://www.springframework.org/schema/beans
@@ -13,6 +13,7 @@
     </managementContext>
     <transportConnectors>
       <transportConnector name="openwire" uri="tcp://127.0.0.1:OPENWIRE"/>
+      <transportConnector name="stomp" uri="stomp://127.0.0.1:STOMP"/>
     </transportConnectors>
   </broker>
   <import resource="file:${activemq.conf}/jetty.xml"/>

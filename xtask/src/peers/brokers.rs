@@ -388,6 +388,7 @@ impl RunningBroker {
         let settings = self.dir.join("activemq.xml");
         let text = include_str!("activemq.xml")
             .replace("OPENWIRE", &self.ports.openwire().to_string())
+            .replace("STOMP", &self.ports.stomp().to_string())
             .replace("DATA", &self.dir.join("data").display().to_string());
         fs::write(&settings, text).map_err(|error| error.to_string())?;
         let mut command = guarded(Path::new("java"));

@@ -7,6 +7,8 @@ The scripts have the recorded answers of ActiveMQ. `explained_activemq.txt` has 
     POST= /api/jolokia {…}      the same, with a body
     POST /api/message/q?type=queue Origin=http://a hello    a text, with a header before it
     nobody: GET /api/…          without credentials
+    holder NAME                 a STOMP client that consumes the queue and the topic NAME, the topic also durably,
+                                sends three messages to each, and acknowledges none
 
 Of other answers, it is the status, the headers that tell something about the message, and the text.
 
@@ -23,13 +25,14 @@ import time
 
 import recorded
 from compare_http import fields
+from compare_stomp import Client
 
 MESSAGE_HEADERS = ["content-type", "destination", "www-authenticate"]
 # How long ActiveMQ needs to bring a message to a consumer.
 DISPATCH_S = 0.1
 # What changes with every run.
 VOLATILE = {"timestamp", "stacktrace"}
-CLIENT = "clientId=[^,]*,consumerId=[^,]*"
+MBEAN = r"org\.apache\.activemq:.*type=Broker\."
 HEADER = r"(Content-Type|Origin|Referer|selector)=\S*"
 
 
@@ -44,13 +47,39 @@ def without(names, value):
 class Broker:
     """Plays steps at one HTTP API."""
 
-    def __init__(self, port):
-        self.port = port
+    def __init__(self, port, stomp):
+        self.port, self.stomp, self.clients = port, stomp, []
 
     def play(self, section):
-        return [self.answer(step.command) for step in section.steps]
+        answers = [self.answer(step.command) for step in section.steps]
+        while self.clients:
+            self.clients.pop().close()
+        return answers
+
+    def hold(self, name):
+        client = Client(self.stomp)
+        self.clients.append(client)
+        client.socket.settimeout(60)
+
+        def await_frames(count):
+            while client.socket and len(client.frames) < count:
+                client.read()
+
+        client.send("CONNECT", ["accept-version:1.2", "login:admin", "passcode:admin", f"client-id:{name}"])
+        await_frames(1)
+        held = ["ack:client-individual", "activemq.prefetchSize:1"]
+        client.send("SUBSCRIBE", ["id:q", f"destination:/queue/{name}", "activemq.priority:5", *held])
+        client.send("SUBSCRIBE", ["id:t", f"destination:/topic/{name}", "activemq.retroactive:true", *held])
+        client.send("SUBSCRIBE", ["id:d", f"destination:/topic/{name}", "activemq.subscriptionName:d", *held])
+        for kind in ["queue", "topic"] * 3:
+            client.send("SEND", [f"destination:/{kind}/{name}", "persistent:true", "receipt:r"], "one")
+        # Six receipts, and a message for each consumer.
+        await_frames(10)
+        return []
 
     def answer(self, command):
+        if command.startswith("holder "):
+            return self.hold(command.split()[1])
         user, _, rest = command.rpartition(": ") if command.startswith("nobody: ") else ("admin", "", command)
         method, path, *words = rest.split(" ")
         headers = {"Origin": "http://localhost", "Content-Type": "text/plain"}
@@ -72,7 +101,8 @@ class Broker:
             answer = without(VOLATILE, json.loads(text))
             if method.endswith("="):
                 return ["200", json.dumps(answer, sort_keys=True, ensure_ascii=False)]
-            return ["200", *(re.sub(CLIENT, "clientId=C,consumerId=I", line) for line in fields(answer))]
+            # A pattern's answer has the attributes below the name of each MBean.
+            return ["200", *sorted({re.sub(MBEAN, "MBEAN.", line) for line in fields(answer)})]
         return self.message(response, text)
 
     def message(self, response, text):
@@ -89,8 +119,10 @@ class Broker:
 
 def main():
     arguments = dict(word.split("=", 1) for word in sys.argv[1:])
-    troika = Broker(int(arguments["activemq_api"]))
-    activemq = Broker(int(arguments["activemq"])) if "activemq" in arguments else None
+    troika = Broker(int(arguments["activemq_api"]), int(arguments["stomp"]))
+    activemq = None
+    if "activemq" in arguments:
+        activemq = Broker(int(arguments["activemq"]), int(arguments["activemq_stomp"]))
     recorded.compare("activemq", troika, activemq, arguments)
 
 

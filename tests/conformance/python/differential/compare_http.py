@@ -7,9 +7,10 @@ compared with all texts. `explained_http.txt` has the known differences, as `exp
     GET= /whoami         the whole reply with its values
     ann: GET /queues     as the user `ann`, whose password is the same
     client v q           an AMQP client that publishes to queue `q` in virtual host `v`, and consumes
+    holder v q           one that publishes three messages, and holds the first; it declares a queue named `own`
     wait                 until statistics have arrived
 
-`NODE` stands for the name of the node.
+`NODE` stands for the name of the node, and `CLIENT` for that of the last client's connection.
 
 With `script=NAME`, Troika alone is compared with the record. With `rabbitmq=PORT` (and `rabbitmq_amqp=PORT`), RabbitMQ
 plays the scripts, too, and `record=true` writes its answers.
@@ -20,6 +21,7 @@ import http.client
 import json
 import sys
 import time
+import urllib.parse
 
 import pika
 
@@ -27,15 +29,6 @@ import recorded
 
 # RabbitMQ collects statistics every five seconds, and answers from a cache.
 STATISTICS_S = 11
-
-# What only Erlang's processes have, or the peer's certificate.
-ERLANG = {
-    "garbage_collection", "reductions", "reductions_details", "user_who_performed_action", "memory", "storage_version",
-    "cached_segments", "pending_raft_commands", "send_cnt", "recv_cnt", "send_pend", "metrics_gc_queue_length",
-}
-# What only Troika has, and only while messages wait.
-OWN = {"oldest_age_seconds"}
-ERLANG_GROUPS = ("context_switches", "gc_", "io_", "mnesia_", "msg_store_", "queue_index_")
 
 
 def kind(value):
@@ -50,14 +43,14 @@ def fields(value, prefix=""):
     if not isinstance(value, dict):
         return [kind(value)]
     lines = []
-    for name in sorted(set(value) - ERLANG - OWN):
-        inner = value[name]
-        if name.startswith(ERLANG_GROUPS):
-            continue
+    for name, inner in sorted(value.items()):
         if isinstance(inner, dict) and inner and name != "arguments":
             lines += fields(inner, f"{prefix}{name}.")
         else:
             lines.append(f"{prefix}{name}: {kind(inner)}")
+            # The names of MBeans are objects with one field.
+            rows = [row for row in inner if isinstance(row, dict) and len(row) > 1] if kind(inner) == "list" else []
+            lines += sorted({line for row in rows for line in fields(row, f"{prefix}{name}[].")})
     return lines
 
 
@@ -88,15 +81,21 @@ class Broker:
                     client.process_data_events(0)
                 time.sleep(0.2)
             return []
-        if command.startswith("client "):
-            self.clients.append(self.connect(*command.split()[1:]))
+        if command.startswith(("client ", "holder ")):
+            self.clients.append(self.connect(*command.split()))
             return []
         user, rest = "", command
         if not command.startswith(("GET", "PUT", "POST", "DELETE")):
             user, _, rest = command.rpartition(": ")
         method, path, *body = rest.replace("NODE", self.node).split(" ", 2)
+        if "CLIENT" in path:
+            path = path.replace("CLIENT", urllib.parse.quote(self.name_of_last_client()))
         lines = self.request(user or "guest", method, path, body[0] if body else None)
         return [line.replace(self.node, "NODE") for line in lines]
+
+    def name_of_last_client(self):
+        connections = json.loads(self.request("guest", "GET=", "/connections", None)[1])
+        return max(connections, key=lambda it: it["connected_at"])["name"]
 
     def request(self, user, method, path, body):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
@@ -112,25 +111,33 @@ class Broker:
         if not text:
             return lines
         value = json.loads(text)
+        if path.startswith("/consumers/") and isinstance(value, list):
+            # RabbitMQ lists them in any order.
+            value.sort(key=lambda row: json.dumps(row, sort_keys=True))
         if response.status >= 400 or method.endswith("="):
             return [*lines, json.dumps(value, sort_keys=True, ensure_ascii=False)]
         return lines + fields(value)
 
-    def connect(self, vhost, queue):
+    def connect(self, role, vhost, queue):
         login = pika.PlainCredentials("guest", "guest")
         properties = {"connection_name": "http"}
         parameters = pika.ConnectionParameters("127.0.0.1", self.amqp, vhost, login, client_properties=properties)
         connection = pika.BlockingConnection(parameters)
         channel = connection.channel()
         channel.confirm_delivery()
-        channel.basic_qos(prefetch_count=2)
-        channel.basic_publish("", queue, b"one")
+        holds = role == "holder"
+        if queue == "own":
+            channel.queue_declare(queue, exclusive=True)
+        channel.basic_qos(prefetch_count=1 if holds else 2)
+        for _ in range(3 if holds else 1):
+            channel.basic_publish("", queue, b"one", pika.BasicProperties(delivery_mode=2) if holds else None)
 
         def acknowledge(channel, method, *_):
-            channel.basic_ack(method.delivery_tag)
+            if not holds:
+                channel.basic_ack(method.delivery_tag)
 
         channel.basic_consume(queue, acknowledge, consumer_tag="c")
-        connection.process_data_events(0.5)
+        connection.process_data_events(0 if holds else 0.5)
         return connection
 
 
