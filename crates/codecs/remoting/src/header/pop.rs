@@ -94,10 +94,9 @@ headers! {
         "attemptId" attempt_id: Option<HeaderText<'a>>,
     }
 
-    /// The fields of 200054 that ask about the lite topics of a client, since 5.5.1.
-    LiteNotification<'a> {
+    /// The field of 200054 that asks about the lite topics of a client, since 5.5.1.
+    LiteNotification {
         "isLiteConsumer" is_lite: Option<bool>,
-        "clientId" client_id: Option<HeaderText<'a>>,
     }
 
     /// The answer to 200054.

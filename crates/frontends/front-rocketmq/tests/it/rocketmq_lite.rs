@@ -125,22 +125,10 @@ fn a_lite_topic_has_its_own_offsets_which_outlast_a_crash() {
 }
 
 #[test]
-fn a_notification_is_about_the_lite_topics_of_its_client() {
+fn a_notification_about_lite_topics_is_refused() {
     let mut test = TypedTopic::new("LITE", BOUND);
-    assert_eq!(test.subscribe("one", "PARTIAL_ADD", &["a"]), 0);
-    let fields = pop_fields(&[
-        ("isLiteConsumer", "true"),
-        ("clientId", "one"),
-        ("queueId", "-1"),
-    ]);
-    for (name, expected) in [("b", "false"), ("a", "true")] {
-        test.send("__LITE_TOPIC", name, "");
-        assert_eq!(
-            test.ask(Code::Notification, &fields, "").field("hasMsg"),
-            expected
-        );
-    }
-    assert_eq!(test.pop(OF_CLIENT).bodies(), ["a"]);
+    let fields = pop_fields(&[("isLiteConsumer", "true"), ("clientId", "one")]);
+    assert_eq!(test.ask(Code::Notification, &fields, "").code, 3);
 }
 
 #[test]

@@ -54,7 +54,8 @@ impl RocketmqConsumer {
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
         let (mut source, topic) = pop_source(responder, named, scope)?;
         if let Some(client_id) = LitePop::parse(&request.command.ext)?.client_id {
-            source = of_client(source, &client_id, scope)?;
+            let config = lite::bound_group(source, scope)?;
+            source = of_subscriber(source, lite::subscriber_of(&client_id, &config, scope));
         }
         let is_lite = source.subscriber.is_some();
         let born_time = broker_time(header.born_time, scope);
@@ -128,19 +129,15 @@ impl RocketmqConsumer {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Notification::parse(&request.command.ext)?;
-        let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (mut source, _) = pop_source(request.responder, named, scope)?;
-        let lite = LiteNotification::parse(&request.command.ext)?;
-        let is_lite = lite.is_lite == Some(true);
-        if is_lite {
-            source = of_client(source, &lite.client_id.unwrap_or_default(), scope)?;
+        if LiteNotification::parse(&request.command.ext)?.is_lite == Some(true) {
+            let remark = "Troika has no notifications for lite topics, and serves them only through its own proxy";
+            return Err(RocketmqError::new(ResponseCode::RequestCodeNotSupported, remark).into());
         }
+        let named = (&*header.consumer_group, &*header.topic, header.queue_id);
+        let (source, _) = pop_source(request.responder, named, scope)?;
         let take = LeaseTake {
             mode: TakeMode::Watch,
-            order: order(
-                Some(header.order == Some(true) || is_lite),
-                header.attempt_id.as_deref(),
-            ),
+            order: order(header.order, header.attempt_id.as_deref()),
             wait_until: poll_end(
                 broker_time(header.born_time, scope),
                 header.poll_time,
@@ -253,19 +250,7 @@ pub(super) fn pop_source(
     Ok((source, Arc::clone(&address.spec.name)))
 }
 
-/// The lite topics of a client, in place of the queues of `source`.
-fn of_client(
-    source: LeaseSource,
-    client_id: &str,
-    scope: &mut RocketmqScope<'_, '_>,
-) -> Result<LeaseSource, RocketmqError> {
-    let config = lite::bound_group(source, scope)?;
-    Ok(of_subscriber(
-        source,
-        lite::subscriber_of(client_id, &config, scope),
-    ))
-}
-
+/// The lite topics of a subscriber, in place of the queues of `source`.
 fn of_subscriber(source: LeaseSource, subscriber: SubscriberId) -> LeaseSource {
     let first = source.first;
     LeaseSource {
