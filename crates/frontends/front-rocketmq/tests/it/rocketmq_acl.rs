@@ -459,7 +459,7 @@ fn an_account_is_enforced_returned_and_changed_in_parts() {
         it.ask(Code::UpdateAndCreateAclConfig, &[&keys, fields].concat())
     };
     for (fields, expected) in [
-        (&[][..], ["i", "i", "i"]),
+        (&[][..], ["", "", ""]),
         (&[("admin", "true")], ["spic", "spic", "spic"]),
         (
             &[("defaultTopicPerm", "SUB"), ("defaultGroupPerm", "SUB")],

@@ -201,6 +201,8 @@ impl AccountPlan<'_> {
             let text = "stays as commands have made it; only later changes of the file apply";
             self.warn(account, text);
             self.kept.insert(name.clone(), applied.clone());
+            // This changes no part, but makes the user an account.
+            applied.changed_since(&applied, edit).apply(&mut subject)?;
         } else {
             apply(&edit, Some(white), &mut subject)?;
         }

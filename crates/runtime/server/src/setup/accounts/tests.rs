@@ -150,7 +150,7 @@ fn the_first_file_leaves_the_accounts_of_commands_and_no_file_takes_a_user_with_
     let mut it = AccountWorld::new();
     it.rotate();
     assert!(it.start(SHOP).contains("stays as commands have made it"));
-    assert_eq!(it.shop(), "rotated");
+    assert_eq!(it.shop(), "rotated; acl-account");
 
     let mut it = AccountWorld::new();
     it.start("");
