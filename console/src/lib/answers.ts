@@ -1834,6 +1834,8 @@ export interface RabbitChannel {
   state: string;
   transactional: boolean;
   user: string;
+  /** The same user. */
+  user_who_performed_action: string;
   vhost: string | null;
 }
 
@@ -1863,6 +1865,8 @@ export interface RabbitChannelDetails {
   state: string;
   transactional: boolean;
   user: string;
+  /** The same user. */
+  user_who_performed_action: string;
   vhost: string | null;
 }
 
@@ -1922,6 +1926,8 @@ export interface RabbitConnection {
   user: string;
   /** The client's property `connection_name`. */
   user_provided_name?: unknown;
+  /** The same user. */
+  user_who_performed_action: string;
   /** `null` until the client has chosen one. */
   vhost: string | null;
 }
@@ -1929,7 +1935,7 @@ export interface RabbitConnection {
 /** A consumer of several queues has a row for each. */
 export interface RabbitConsumer {
   ack_required: boolean;
-  /** `null` if the queue has a single active consumer. */
+  /** `null` if its connection has several consumers of the queue, of which one is the single active one. */
   active: boolean | null;
   activity_status: string | null;
   arguments: Record<string, unknown>;
@@ -2038,6 +2044,8 @@ export interface RabbitExchange {
   type: string;
   /** Only for `rabbitmqctl`. */
   typed_arguments?: unknown[];
+  /** The user who has declared it, if that is known. */
+  user_who_performed_action?: string;
   vhost: string;
 }
 
@@ -2056,6 +2064,8 @@ export interface RabbitExchangeDetails {
   type: string;
   /** Only for `rabbitmqctl`. */
   typed_arguments?: unknown[];
+  /** The user who has declared it, if that is known. */
+  user_who_performed_action?: string;
   vhost: string;
 }
 
@@ -2113,6 +2123,9 @@ export interface RabbitIncomingLink {
   target_address: string | null;
   unconfirmed_messages: number;
 }
+
+/** A number, or the word `unlimited`. */
+export type RabbitLimit = number | string;
 
 export interface RabbitLinkFilter {
   descriptor: string;
@@ -2360,6 +2373,10 @@ export interface RabbitQueue {
   /** The former name of `consumer_capacity`. */
   consumer_utilisation?: number;
   consumers: number;
+  /** Of quorum queues: `disabled`, or such as `failed (min: 1000ms, max: 5000ms)`. */
+  delayed_retry?: string;
+  /** Of quorum queues: the limit that is in force. NServiceBus takes a missing field for no limit. */
+  delivery_limit?: RabbitLimit;
   durable: boolean;
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
@@ -2386,6 +2403,8 @@ export interface RabbitQueue {
   messages_persistent?: number;
   messages_ready: number;
   messages_ready_details?: RateDetails;
+  /** Of quorum queues: ready messages that consumers have returned. */
+  messages_ready_returned?: number;
   messages_unacknowledged: number;
   messages_unacknowledged_details?: RateDetails;
   name: string;
@@ -2424,7 +2443,11 @@ export interface RabbitQueueDetails {
   /** The former name of `consumer_capacity`. */
   consumer_utilisation?: number;
   consumers: number;
+  /** Of quorum queues: `disabled`, or such as `failed (min: 1000ms, max: 5000ms)`. */
+  delayed_retry?: string;
   deliveries: [];
+  /** Of quorum queues: the limit that is in force. NServiceBus takes a missing field for no limit. */
+  delivery_limit?: RabbitLimit;
   durable: boolean;
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
@@ -2454,6 +2477,8 @@ export interface RabbitQueueDetails {
   messages_persistent?: number;
   messages_ready: number;
   messages_ready_details?: RateDetails;
+  /** Of quorum queues: ready messages that consumers have returned. */
+  messages_ready_returned?: number;
   messages_unacknowledged: number;
   messages_unacknowledged_details?: RateDetails;
   name: string;
@@ -2463,11 +2488,14 @@ export interface RabbitQueueDetails {
   online?: string[];
   operator_policy: string | null;
   owner_pid?: string | null;
+  /** The connection of an exclusive queue. */
+  owner_pid_details?: ChannelConnection;
   /** Only for `rabbitmqctl`, like the fields below. */
   pid?: string;
   policy: string | null;
   /** Of streams: their consumers by node. */
   readers?: Record<string, number>;
+  single_active_consumer_tag: string | null;
   /** Of classic queues of a cluster with an `ha-mode` policy: the other members that are connected. */
   slave_nodes?: string[];
   slave_pids?: string[];
