@@ -54,6 +54,8 @@ pub struct Route {
     pub deduplicating: Vec<AddressId>,
     /// Whether another message with the same keys can have another route.
     pub differs_per_message: bool,
+    /// Whether an address has chosen one of its bindings. It may choose another one later.
+    has_chosen: bool,
     /// How many index nodes and bindings were examined.
     pub steps: u64,
     /// How many of them the account of work has.
@@ -80,7 +82,7 @@ impl Route {
         self.holds.clear();
         self.histories.clear();
         self.deduplicating.clear();
-        self.differs_per_message = false;
+        (self.differs_per_message, self.has_chosen) = (false, false);
         (self.steps, self.charged_steps) = (0, 0);
         self.filter_steps = 0;
         self.work.clear();
@@ -147,6 +149,7 @@ impl Route {
     ) -> bool {
         self.steps += 1;
         self.differs_per_message |= chooser.differs_per_message();
+        self.has_chosen = true;
         let chosen = chooser.choose(keys, properties, &mut self.random);
         chosen.into_iter().for_each(|target| self.reach(target));
         chosen.is_some()
@@ -207,8 +210,9 @@ impl Topology {
         if !out.queues.iter().any(|id| self.is_quorum_queue(*id)) {
             return;
         }
-        // A message must not pass twice through an address that delays it or remembers its key.
+        // A message must not pass twice through an address that delays it, remembers its key or chooses its queue.
         let only_quorum = out.holds.is_empty()
+            && !out.has_chosen
             && out.histories.is_empty()
             && self.machine_version() >= MACHINE_VERSION_SEVENTH;
         if only_quorum {
