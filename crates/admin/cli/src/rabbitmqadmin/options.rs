@@ -134,6 +134,10 @@ impl AdminOptions {
         if options.value("base_uri").is_some_and(|it| it.contains('@')) {
             return Err("give the login with --username and --password, not in the URL".into());
         }
+        let is_off = |it: &str| it.is_empty() || it.eq_ignore_ascii_case("false");
+        if !options.is_on("tls") && !options.value("tls").is_none_or(is_off) {
+            return Err("tls and RABBITMQADMIN_USE_TLS must be true or false".into());
+        }
         if let [verb, kind] = &options.words[..] {
             let is_plain = options.arguments.is_empty() && !options.is_on("non_interactive");
             let is_first = is_plain && requests::is_complete(verb, kind);
