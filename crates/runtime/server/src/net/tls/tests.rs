@@ -184,7 +184,6 @@ fn revoked_certificates_are_refused() {
     );
 }
 
-/// The expected names are those of RabbitMQ 4.3.6, except for `UID`, `2.5.4.9` and the IP address.
 #[test]
 fn two_authorities_of_one_name_have_their_own_lists() {
     let dirs = [new_certificates(), new_certificates()];
@@ -227,6 +226,7 @@ fn two_authorities_of_one_name_have_their_own_lists() {
     assert_eq!(admitted(only_first), [true, false, false, false]);
 }
 
+/// The expected names are those of RabbitMQ 4.3.6, except for `UID`, `2.5.4.9` and the IP address.
 #[test]
 fn certificates_name_users_as_in_rabbitmq() {
     let certificate = CertificateDer::from_pem_slice(NAMED).unwrap();
