@@ -76,8 +76,9 @@ pub struct Envelope<'a> {
     /// Set by a restore: the name under which the message was first stored, for its [identity](crate::identity). It
     /// needs machine version 7.
     pub first_name: Option<MessageRef>,
-    /// Set in a delayed copy: see [`Hold::only_quorum`]. It needs machine version 7.
-    pub only_quorum: bool,
+    /// Set in a delayed copy that has been routed: the encoded [names](Envelope::due_queue_names) of the quorum
+    /// queues that get it when it is due. It needs machine version 7.
+    pub due_queues: Option<&'a [u8]>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -189,7 +190,7 @@ const STREAM: u16 = 16_384;
 const FURTHER: u16 = 32_768;
 const REPLAY: u64 = 1;
 const FIRST_NAME: u64 = 2;
-const ONLY_QUORUM: u64 = 4;
+const DUE_QUEUES: u64 = 4;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -218,7 +219,7 @@ impl<'a> Envelope<'a> {
             filter_value: None,
             replay: None,
             first_name: None,
-            only_quorum: false,
+            due_queues: None,
             body: 0..0,
         }
     }
@@ -236,7 +237,7 @@ impl<'a> Envelope<'a> {
     fn further_flags(&self) -> u64 {
         self.replay.map_or(0, |_| REPLAY)
             | self.first_name.map_or(0, |_| FIRST_NAME)
-            | if self.only_quorum { ONLY_QUORUM } else { 0 }
+            | self.due_queues.map_or(0, |_| DUE_QUEUES)
     }
 
     fn has_stream_fields(&self) -> bool {
@@ -249,6 +250,11 @@ impl<'a> Envelope<'a> {
         std::iter::once(self.key).chain(copies.copied()).collect()
     }
 
+    pub fn due_queue_names(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let mut reader = ByteReader::new(self.due_queues.unwrap_or_default());
+        std::iter::from_fn(move || reader.str().ok())
+    }
+
     /// The envelope of the copy that an address holds for this time. The time to live begins when the
     /// address releases the message. With 0 ms, only the node can route it; this is no delay.
     pub fn held<'b>(&self, hold: &'b Hold) -> Envelope<'b>
@@ -258,7 +264,7 @@ impl<'a> Envelope<'a> {
         let ms = hold.ms;
         Envelope {
             address: &hold.address,
-            only_quorum: hold.only_quorum,
+            due_queues: hold.queues.as_deref(),
             delivery_time: match ms {
                 0 => self.delivery_time,
                 _ => Some(self.received.plus(ms)),
@@ -352,6 +358,9 @@ impl<'a> Envelope<'a> {
             }
             if let Some(name) = self.first_name {
                 out.put_number(name.as_u64());
+            }
+            if let Some(names) = self.due_queues {
+                out.put_bytes(names);
             }
         }
         out.put_number(u64::from(self.body.start));
@@ -507,10 +516,10 @@ impl<'a> Record<'a> {
         } else {
             (false, None)
         };
-        let (replay, first_name, only_quorum) = if has(FURTHER) {
+        let (replay, first_name, due_queues) = if has(FURTHER) {
             decode_further(&mut reader)?
         } else {
-            (None, None, false)
+            (None, None, None)
         };
         let start = reader.u32()?;
         let length = reader.u32()?;
@@ -543,7 +552,7 @@ impl<'a> Record<'a> {
             filter_value,
             replay,
             first_name,
-            only_quorum,
+            due_queues,
             body: start..end,
         };
         Ok(Record { envelope, native })
@@ -568,12 +577,12 @@ impl<'a> Record<'a> {
     }
 }
 
+type FurtherFields<'a> = (Option<ReplayMark>, Option<MessageRef>, Option<&'a [u8]>);
+
 #[cold]
-fn decode_further(
-    reader: &mut ByteReader<'_>,
-) -> Result<(Option<ReplayMark>, Option<MessageRef>, bool), Undecodable> {
+fn decode_further<'a>(reader: &mut ByteReader<'a>) -> Result<FurtherFields<'a>, Undecodable> {
     let flags = reader.number()?;
-    if flags == 0 || flags & !(REPLAY | FIRST_NAME | ONLY_QUORUM) != 0 {
+    if flags == 0 || flags & !(REPLAY | FIRST_NAME | DUE_QUEUES) != 0 {
         return Err(Undecodable("record flags"));
     }
     let (mut replay, mut first_name) = (None, None);
@@ -586,7 +595,8 @@ fn decode_further(
     if flags & FIRST_NAME != 0 {
         first_name = Some(MessageRef::from_u64(reader.number()?).ok_or(Undecodable("first name"))?);
     }
-    Ok((replay, first_name, flags & ONLY_QUORUM != 0))
+    let due_queues = (flags & DUE_QUEUES != 0).then(|| reader.bytes());
+    Ok((replay, first_name, due_queues.transpose()?))
 }
 
 #[cfg(test)]
@@ -645,7 +655,7 @@ mod tests {
                     source: QueueId(300),
                 }),
                 first_name: Some(MessageRef::new(ShardId::LOG, Index(9), 1)),
-                only_quorum: true,
+                due_queues: Some(b"\x01q"),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

@@ -149,7 +149,9 @@ impl VhostPart {
         if let Some(delayed) = &self.delayed {
             delayed.index.read_all(reader, &mut |read| {
                 if let Ok((_, Record { envelope, .. })) = read {
-                    if envelope.address.is_empty() {
+                    if envelope.due_queues.is_some() {
+                        needed.extend(envelope.due_queue_names().map(|name| label("queue", name)));
+                    } else if envelope.address.is_empty() {
                         needed.extend(["queue", "stream"].map(|kind| label(kind, envelope.key)));
                     } else {
                         needed.insert(label("topic", envelope.address));

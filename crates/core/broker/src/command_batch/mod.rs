@@ -423,7 +423,13 @@ impl CommandBatch {
         let envelope = publish.envelope.held(hold);
         // Each copy has its own producer, because all have the same sequence number.
         let producer = publish.producer.map(|producer| {
-            let name = format!("{}@{}", producer.name, hold.address);
+            let mut name = format!("{}@{}", producer.name, hold.address);
+            name.extend(
+                envelope
+                    .due_queue_names()
+                    .take(1)
+                    .flat_map(|queue| ["@", queue]),
+            );
             (name, producer.sequence)
         });
         let copy = PublishCommand {

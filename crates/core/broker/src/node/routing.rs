@@ -4,7 +4,7 @@ use super::Node;
 use super::deduplication::MessageKeys;
 use crate::command_batch::{Destination, MessageCopies};
 use crate::event::Records;
-use crate::id::{AddressId, PartitionId, QueueId};
+use crate::id::{AddressId, Millis, PartitionId, QueueId};
 use crate::properties::Released;
 use crate::record::{Envelope, Record};
 use crate::topology::{Address, AddressVisit, Hold};
@@ -95,11 +95,7 @@ impl Node {
                 Some(_) => &released,
             };
             found = self.route_once(address, &keys, properties, times, &mut route);
-            let queues = route.queues.len();
             self.planned.hold_until_due(address, properties, &mut route);
-            if route.queues.len() < queues {
-                found.keys.retain(|key| route.queues.contains(&key.queue));
-            }
         });
         self.count_duplicates(&found);
         let queues = route.queues.iter().chain(&route.histories);
@@ -191,6 +187,30 @@ impl Node {
             holds: Vec::new(),
             found,
         }
+    }
+
+    /// Those of its [queues](Envelope::due_queues) that exist, and have not received the message before.
+    pub(super) fn route_to_due_queues(
+        &mut self,
+        record: &Record<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) -> RepublishTargets {
+        let envelope = &record.envelope;
+        let mut targets = RepublishTargets::none();
+        records.with_properties(record, &mut |properties| {
+            let names = self.planned.scope(envelope.namespace);
+            for name in envelope.due_queue_names() {
+                if let Some(id) = names.queue(name).map(|queue| queue.id)
+                    && self.planned.is_quorum_queue(id)
+                    && !self.find_key(id, properties, (envelope.expires, now), &mut targets.found)
+                {
+                    targets.destinations.push(Destination::Queue(id));
+                }
+            }
+        });
+        self.count_duplicates(&targets.found);
+        targets
     }
 
     /// Looks the key of a message up in a queue.

@@ -62,7 +62,9 @@ impl Node {
         let target = self.named_target(envelope.namespace, envelope.address, envelope.key);
         target.is_some_and(|target| {
             let since = self.temporary_targets.0.get(&target.id);
-            target.is_temporary && since.is_none_or(|since| *since >= stored)
+            target.is_temporary
+                && envelope.due_queues.is_none()
+                && since.is_none_or(|since| *since >= stored)
         })
     }
 }

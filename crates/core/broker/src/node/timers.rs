@@ -411,17 +411,13 @@ impl Node {
     fn route_due(&mut self, record: &Record<'_>, now: Millis, records: &dyn Records) {
         let mut envelope = record.envelope.clone();
         envelope.received = now;
-        let mut targets = match self.queue_of_redelivery(&envelope) {
-            Some(queue) => self.route_to(queue, &envelope, record.native, records),
-            None => self.route(&envelope, record.native, records),
+        let targets = if envelope.due_queues.take().is_some() {
+            self.route_to_due_queues(record, now, records)
+        } else if let Some(queue) = self.queue_of_redelivery(&envelope) {
+            self.route_to(queue, &envelope, record.native, records)
+        } else {
+            self.route(&envelope, record.native, records)
         };
-        if std::mem::take(&mut envelope.only_quorum) {
-            let is_quorum = |id| self.planned.is_quorum_queue(id);
-            targets
-                .destinations
-                .retain(|it| matches!(*it, Destination::Queue(id) if is_quorum(id)));
-            targets.found.keys.retain(|key| is_quorum(key.queue));
-        }
         if self.awaits_restore(&envelope, &targets.destinations) {
             return self.delay_again(record, now, records);
         }

@@ -10,6 +10,7 @@ use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
 use super::{Address, Topology};
 use crate::budget::OutOfSteps;
+use crate::bytes::ByteWriter;
 use crate::filter::{FilterAllowance, Predicate};
 use crate::id::{AddressId, QueueId};
 use crate::node::MACHINE_VERSION_SEVENTH;
@@ -18,14 +19,16 @@ use crate::work::cost;
 
 /// The steps that all filters on the way of one message share: some tenths of a second. Beyond, only small ones match.
 const SHARED_FILTER_STEPS_MAX: u64 = 1 << 26;
+/// How many queues one held copy names. With the limit of copies, this bounds what the names of a message take.
+const HOLD_QUEUES_MAX: usize = 256;
 
 /// An address that holds a message before it routes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hold {
     pub address: Arc<str>,
     pub ms: u64,
-    /// The message then goes only to quorum queues, because its other destinations have got it at once.
-    pub only_quorum: bool,
+    /// See [`Envelope::due_queues`](crate::record::Envelope::due_queues).
+    pub queues: Option<Arc<[u8]>>,
 }
 
 impl Hold {
@@ -33,7 +36,7 @@ impl Hold {
         Hold {
             address,
             ms,
-            only_quorum: false,
+            queues: None,
         }
     }
 }
@@ -54,8 +57,6 @@ pub struct Route {
     pub deduplicating: Vec<AddressId>,
     /// Whether another message with the same keys can have another route.
     pub differs_per_message: bool,
-    /// Whether an address has chosen one of its bindings. It may choose another one later.
-    has_chosen: bool,
     /// How many index nodes and bindings were examined.
     pub steps: u64,
     /// How many of them the account of work has.
@@ -82,7 +83,7 @@ impl Route {
         self.holds.clear();
         self.histories.clear();
         self.deduplicating.clear();
-        (self.differs_per_message, self.has_chosen) = (false, false);
+        self.differs_per_message = false;
         (self.steps, self.charged_steps) = (0, 0);
         self.filter_steps = 0;
         self.work.clear();
@@ -149,7 +150,6 @@ impl Route {
     ) -> bool {
         self.steps += 1;
         self.differs_per_message |= chooser.differs_per_message();
-        self.has_chosen = true;
         let chosen = chooser.choose(keys, properties, &mut self.random);
         chosen.into_iter().for_each(|target| self.reach(target));
         chosen.is_some()
@@ -176,11 +176,11 @@ impl Topology {
         if out.deduplicating == [address.id] {
             out.deduplicating.clear();
             self.pass(address, keys, properties, out);
-            if out.holds.is_empty() && out.deduplicating.is_empty() {
-                out.histories.extend(address.spec.key_queue);
-                return self.hold_until_due(address, properties, out);
+            let must_wait = self.wait_ms(properties, out).is_some();
+            if out.holds.is_empty() && out.deduplicating.is_empty() && !must_wait {
+                return out.histories.extend(address.spec.key_queue);
             }
-            let differs_per_message = out.differs_per_message;
+            let differs_per_message = out.differs_per_message || must_wait;
             out.clear();
             out.differs_per_message = differs_per_message;
             out.deduplicating.push(address.id);
@@ -197,37 +197,38 @@ impl Topology {
             .is_some_and(|queue| queue.spec.queue_type == QueueType::Quorum)
     }
 
-    /// Replaces the quorum queues of a route by a hold at its first address, if the message is not due yet.
+    /// How long the quorum queues of a route wait for the message. An older member could not read their names in a
+    /// held copy, and routing it again could lose it, so they get it at once while there is one.
+    fn wait_ms(&self, properties: &dyn Properties, route: &Route) -> Option<u64> {
+        properties.due_in_ms().filter(|_| {
+            self.machine_version() >= MACHINE_VERSION_SEVENTH
+                && route.queues.iter().any(|id| self.is_quorum_queue(*id))
+        })
+    }
+
+    /// Replaces the quorum queues of a route by holds that name them, if the message is not due yet.
     pub(crate) fn hold_until_due(
         &self,
         address: &Address,
         properties: &dyn Properties,
         out: &mut Route,
     ) {
-        let Some(mut ms) = properties.due_in_ms() else {
+        let Some(ms) = self.wait_ms(properties, out) else {
             return;
         };
-        if !out.queues.iter().any(|id| self.is_quorum_queue(*id)) {
-            return;
-        }
-        // A message must not pass twice through an address that delays it, remembers its key or chooses its queue.
-        let only_quorum = out.holds.is_empty()
-            && !out.has_chosen
-            && out.histories.is_empty()
-            && self.machine_version() >= MACHINE_VERSION_SEVENTH;
-        if only_quorum {
-            out.queues.retain(|id| !self.is_quorum_queue(*id));
-        } else {
-            ms = out.holds.iter().map(|hold| hold.ms).fold(ms, u64::max);
-            out.clear();
-        }
         out.differs_per_message = true;
-        let address = Arc::clone(&address.spec.name);
-        out.holds.push(Hold {
-            address,
-            ms,
-            only_quorum,
-        });
+        let waiting = Vec::from_iter(out.queues.extract_if(.., |id| self.is_quorum_queue(*id)));
+        for ids in waiting.chunks(HOLD_QUEUES_MAX) {
+            let mut names: Vec<u8> = Vec::new();
+            for queue in ids.iter().filter_map(|id| self.queue_by_id(*id)) {
+                names.put_str(&queue.spec.name);
+            }
+            out.holds.push(Hold {
+                address: Arc::clone(&address.spec.name),
+                ms,
+                queues: Some(names.into()),
+            });
+        }
     }
 
     /// Finds the destinations up to the addresses in [`Route::deduplicating`].

@@ -38,7 +38,7 @@ fn logged_records(world: &TestNode) -> usize {
 
 fn publish_held(world: &mut TestNode, token: Option<Token>, holds: usize, body: &[u8]) {
     let hold = |number| Hold {
-        only_quorum: false,
+        queues: None,
         address: format!("h{number}").into(),
         ms: 1000,
     };

@@ -196,7 +196,7 @@ impl BatchMessage {
                     hold = Some(Hold {
                         address,
                         ms,
-                        only_quorum: envelope.only_quorum,
+                        queues: envelope.due_queues.map(Into::into),
                     });
                 } else {
                     destination = Some(Destination::Timer(Millis(due_ms)));
