@@ -193,7 +193,7 @@ fn load_in_image(options: &ActivemqOptions) -> Result<Option<ServerConfig>, Stri
 }
 
 /// The settings of the files, with the defaults of this command.
-fn load(file: &Path, trust: Option<&str>) -> Result<ServerConfig, String> {
+pub(crate) fn load(file: &Path, trust: Option<&str>) -> Result<ServerConfig, String> {
     let text = |path: &Path| Value::from(path.to_string_lossy().into_owned());
     let own = Some(file.with_file_name("troika.toml")).filter(|own| own.exists());
     let with = |defaults: Vec<(&'static str, Value)>| {

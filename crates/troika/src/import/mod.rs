@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use config::foreign::rocketmq::{self, ImportedCluster};
-use config::foreign::{TranslatedSettings, activemq};
+use config::foreign::{KeyOutcome, TranslatedSettings, activemq};
 use config::{ConfigError, ServerConfig};
 use terminal::say::{complain, complain_plainly, print};
 
@@ -75,6 +75,13 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     };
     // The verdict is about a server that starts from the files, which can say more than the printed text.
     let mut verdict = ImportVerdict::of(&translation);
+    let unused = KeyOutcome::Changed(activemq::STORE_UNUSED.into());
+    let needs_cluster = verdict.starts() && translation.keys.iter().any(|it| it.outcome == unused);
+    if let Some(xml) = activemq::find(file).filter(|_| needs_cluster)
+        && let Err(reason) = crate::activemq::load(&xml, None)
+    {
+        verdict.add_failed_start(reason);
+    }
     let translation = translation.without_store();
     report(&translation);
     let text = translation.to_toml();

@@ -42,12 +42,12 @@ fn a_store_and_keys_without_effect_are_no_differences() {
 fn a_database_needs_a_cluster_and_an_embedded_broker_cannot_switch() {
     let xml = "<broker><persistenceAdapter><jdbcPersistenceAdapter dataSource='#db'><locker>\
         <lease-database-locker/></locker></jdbcPersistenceAdapter></persistenceAdapter></broker>";
-    let files = [
-        ("activemq.xml", xml),
-        ("troika.toml", "cluster.nodes = ['a', 'b']"),
-    ];
-    check(&files[..1], [1, 1], &["two nodes in cluster.nodes"]);
-    check(&files, [0, 4], &["it is unused"]);
+    let with = |own| [("activemq.xml", xml), ("troika.toml", own)];
+    let advice = "cluster.advertise, cluster.secret_file and two nodes in cluster.nodes";
+    check(&with("")[..1], [1, 1], &[advice]);
+    check(&with("[cluster]"), [1, 1], &["needs cluster.advertise"]);
+    let whole = "cluster = { nodes = ['a', 'b'], advertise = 'a', secret_file = 's' }";
+    check(&with(whole), [0, 4], &["it is unused"]);
     let xml = "<broker><transportConnectors><transportConnector uri='vm://a'/></transportConnectors></broker>";
     check(
         &[("activemq.xml", xml)],

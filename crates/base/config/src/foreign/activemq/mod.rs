@@ -63,6 +63,9 @@ use translator::XmlTranslator;
 
 /// It has the words `-Dname=value` of the command line, as in ActiveMQ's script for Windows.
 pub const ARGUMENTS_VARIABLE: &str = "ACTIVEMQ_CMD_LINE_ARGS";
+/// What becomes of a database or of ZooKeeper beside a cluster.
+pub const STORE_UNUSED: &str = "it is unused, because Troika's [cluster] keeps the messages and chooses the leader; \
+    messages that ActiveMQ has stored are not read";
 /// Our setting for a file that lets in clients without credentials.
 const ANONYMOUS: &str = "access.activemq_anonymous";
 
@@ -152,9 +155,7 @@ impl TranslatedSettings {
         for key in self.keys.iter_mut().filter(|_| own.contains_key("cluster")) {
             if matches!(&key.outcome, KeyOutcome::Refused(why) if why.ends_with(stores::PAIR_REMEDY))
             {
-                let how = "it is unused, because Troika's [cluster] keeps the messages and chooses the leader; \
-                           messages that ActiveMQ has stored are not read";
-                key.outcome = KeyOutcome::Changed(how.into());
+                key.outcome = KeyOutcome::Changed(STORE_UNUSED.into());
             }
         }
     }

@@ -36,7 +36,8 @@ const DELETES: [(&str, &str); 2] = [
 const FILE_LOCKER: &str = "shared-file-locker";
 const UNSHARED: &str = "this broker has data of its own, and is neither master nor slave";
 pub(super) const PAIR_REMEDY: &str = "remove it, and for master and slave give both brokers one <kahaDB \
-    directory> on shared storage; or keep it, and list two nodes in cluster.nodes of a troika.toml beside this file";
+    directory> on shared storage; or keep it, and write a troika.toml beside this file with cluster.advertise, \
+    cluster.secret_file and two nodes in cluster.nodes";
 
 /// The store that a file names.
 #[derive(Clone, PartialEq, Eq, Debug)]
