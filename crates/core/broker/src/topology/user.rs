@@ -145,6 +145,9 @@ impl Topology {
             self.check_new_name(home)?;
             self.require_version(MACHINE_VERSION_SEVENTH, "a user's home")?;
         }
+        if spec.password_hash.starts_with("pbkdf2$") {
+            self.require_version(MACHINE_VERSION_SEVENTH, "a PBKDF2 hash")?;
+        }
         let answer = TopologyAnswer::UserSet {
             created: known.is_none(),
         };

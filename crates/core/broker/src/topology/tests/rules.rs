@@ -245,6 +245,10 @@ fn groups_and_users_are_set_and_deleted() {
     );
     assert_eq!(run(&mut topology, &user("b")), set(false));
     assert_eq!(&*topology.user("u").unwrap().password_hash, "b");
+    for version in [6, 7] {
+        topology.set_machine_version(version);
+        assert_eq!(run(&mut topology, &user("pbkdf2$a")).is_ok(), version == 7);
+    }
     let delete = TopologyChange::DeleteUser { name: "u".into() };
     for existed in [true, false] {
         assert_eq!(
