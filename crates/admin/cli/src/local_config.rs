@@ -98,13 +98,21 @@ fn installed_config() -> Option<&'static Path> {
 }
 
 /// The data directory of a running server that this user has started, if only a package's settings name another one.
+/// Standard error names it. A demo never stands in for the package's service.
 pub(crate) fn beside_idle_package() -> Option<PathBuf> {
+    static TOLD: std::sync::Once = std::sync::Once::new();
     installed_config().filter(|_| std::env::var_os("TROIKA__DATA_DIR").is_none())?;
     let broker = broker_at(server_config(None).ok()?.listeners.remoting);
     let node = rabbitmq_node().ok().map(|it| it.data_dir());
     let mut started = [broker].into_iter().chain(node);
-    let running = started.find(|it| ControlClient::finds_server(it));
-    running.or_else(crate::running_demo::demo_node)
+    let running = started.find(|it| ControlClient::finds_server(it))?;
+    TOLD.call_once(|| {
+        terminal::say::complain(format_args!(
+            "the installed service is not running; using the server in {}",
+            running.display()
+        ));
+    });
+    Some(running)
 }
 
 /// With `node`, as `troika rabbitmq-server` reads it.

@@ -179,7 +179,8 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
         // The settings of an idle package hide no broker, unless they are named.
         let script = r#"set -e; rm troika.toml; mount -t tmpfs none /etc; mkdir /etc/troika
             echo "data_dir = '$HOME/package'" > /etc/troika/troika.toml
-            ./troika topic list --json | grep '"T"'
+            ./troika topic list --json 2> said | grep '"T"'
+            grep 'using the server in' said
             ! ./troika topic list --config /etc/troika/troika.toml"#;
         let mut shell = shell_with_own_mounts();
         shell
