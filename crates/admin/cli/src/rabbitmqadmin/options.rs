@@ -15,7 +15,7 @@ Usage: rabbitmqadmin [OPTIONS] COMMAND
   -U, --base-uri URL       in place of both
       --use-tls            [default port: 15671]
       --tls-ca-cert-file FILE
-      --timeout SECONDS    [default: 120]
+      --timeout SECONDS    [default: 120, in version 2: 60]
       --path-prefix PATH   precedes /api
   -V, --vhost NAME         [default: all for lists, else /]
   -u, --username NAME      [default: guest]
@@ -140,7 +140,9 @@ impl AdminOptions {
         }
         if let [verb, kind] = &options.words[..] {
             let is_plain = options.arguments.is_empty() && !options.is_on("non_interactive");
-            let is_first = is_plain && requests::is_complete(verb, kind);
+            // Version 2 prints them, where version 1 would write a file of that name.
+            let is_export = verb == "export" && kind == "definitions";
+            let is_first = is_plain && !is_export && requests::is_complete(verb, kind);
             options.command_2 = commands_2::find(&options.words).filter(|_| !is_first);
         }
         if options.command_2.is_some() && options.value("format").is_some_and(|it| it != "table") {
@@ -193,7 +195,8 @@ impl AdminOptions {
     }
 
     pub fn timeout(&self) -> Result<Duration, String> {
-        let seconds = self.value("timeout").unwrap_or("120").parse::<u32>();
+        let usual = self.command_2.map_or("120", |_| "60");
+        let seconds = self.value("timeout").unwrap_or(usual).parse::<u32>();
         let seconds = seconds.map_err(|_| "--timeout must be a number of seconds")?;
         Ok(Duration::from_secs(seconds.into()))
     }
@@ -204,24 +207,31 @@ impl AdminOptions {
 
     /// What precedes `/api` in a URL.
     pub fn origin(&self) -> String {
-        let (scheme, port) = if self.is_on("tls") {
+        let base = self.value("base_uri");
+        let is_secure = self.is_on("tls") || base.is_some_and(|it| it.starts_with("https:"));
+        let (scheme, usual_port) = if is_secure {
             ("https", "15671")
         } else {
             ("http", "15672")
         };
-        let port = self.value("port").unwrap_or(port);
+        let port = self.value("port").unwrap_or(usual_port);
         let mut prefix = self.value("path_prefix").unwrap_or_default();
         if self.command_2.is_some() {
             // There the prefix includes it.
             prefix = prefix.trim_end_matches("/api");
         }
-        if let Some(base) = self.value("base_uri") {
+        if let Some(base) = base {
             let base = base.trim_end_matches('/').trim_end_matches("/api");
-            let base = if self.is_on("tls") {
+            let mut base = if is_secure {
                 base.replacen("http:", "https:", 1)
             } else {
                 base.into()
             };
+            let start = base.find("://").map_or(0, |at| at + "://".len());
+            let end = base[start..].find('/').map_or(base.len(), |at| start + at);
+            if base[..end].ends_with(']') || !base[start..end].contains(':') {
+                base.insert_str(end, &format!(":{usual_port}"));
+            }
             return base + prefix;
         }
         match self.host() {
