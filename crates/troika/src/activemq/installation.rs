@@ -65,13 +65,11 @@ fn run_with_properties() -> String {
     let (properties, others): (Vec<_>, Vec<_>) = words.partition(is_property);
     let mut value = OsString::new();
     for word in properties {
-        let ending = if word.as_encoded_bytes().contains(&b'=') {
-            " "
-        } else {
-            "= "
-        };
-        value.push(word);
-        value.push(ending);
+        value.push(&word);
+        if !word.as_encoded_bytes().contains(&b'=') {
+            value.push("=");
+        }
+        value.push(activemq::WORD_END);
     }
     let error = match std::env::current_exe() {
         Ok(program) => Command::new(program)

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::activemq::WORD_END;
+
 pub(super) const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 /// A script gives only the properties about access and encryption: its others need the shell.
 const SCRIPT_PREFIXES: [&str; 9] = [
@@ -62,7 +64,13 @@ pub(super) fn system_properties(
         }
     }
     for place in variables {
-        for word in variable(place).unwrap_or_default().split_whitespace() {
+        let text = variable(place).unwrap_or_default();
+        let words: Vec<&str> = if text.ends_with(WORD_END) {
+            text.split(WORD_END).collect()
+        } else {
+            text.split_whitespace().collect()
+        };
+        for word in words {
             if let Some((name, value)) = word.strip_prefix("-D").and_then(|it| it.split_once('=')) {
                 let (value, place) = (value.into(), (*place).into());
                 found.insert(name.into(), JavaProperty { value, place });
@@ -128,13 +136,20 @@ mod tests {
         let variable = |name: &str| match name {
             "HOME" => Some("/h".to_owned()),
             "OPT" => Some("-Xmx1g -Dtls.c=2 -Dany=3".to_owned()),
+            "ARGS" => Some(format!("-Da=b -Dc=d{WORD_END}")),
             _ => None,
         };
-        let found = system_properties(&["run".into()], &["OPT"], &|_| Ok(script.into()), &variable);
+        let found = system_properties(
+            &["run".into()],
+            &["OPT", "ARGS"],
+            &|_| Ok(script.into()),
+            &variable,
+        );
         let found = found
             .iter()
             .map(|(name, it)| format!("{} {name}={}", it.place, it.value));
         let expected = [
+            "ARGS a=b -Dc=d",
             "OPT any=3",
             "run:2 tls.b=/h/b",
             "OPT tls.c=2",

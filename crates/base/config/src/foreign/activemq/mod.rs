@@ -63,6 +63,8 @@ use translator::XmlTranslator;
 
 /// It has the words `-Dname=value` of the command line, as in ActiveMQ's script for Windows.
 pub const ARGUMENTS_VARIABLE: &str = "ACTIVEMQ_CMD_LINE_ARGS";
+/// Ends each word that Troika puts there, so that a value can have blanks.
+pub const WORD_END: &str = "\u{1e}";
 /// What becomes of a database or of ZooKeeper beside a cluster.
 pub const STORE_UNUSED: &str = "it is unused, because Troika's [cluster] keeps the messages and chooses the leader; \
     messages that ActiveMQ has stored are not read";
