@@ -26,3 +26,13 @@ pub(super) fn check(config: &ServerConfig, verdict: &mut ImportVerdict) {
         }
     }
 }
+
+pub(super) fn check_secret(config: &ServerConfig, verdict: &mut ImportVerdict) {
+    let file = config.cluster_section().map(|it| &it.secret_file);
+    if let Some(file) = file.filter(|it| !it.as_os_str().is_empty() && !it.is_file()) {
+        verdict.add_unchecked(format!(
+            "cluster.secret_file, because {} is missing; a server does not start without it",
+            file.display()
+        ));
+    }
+}

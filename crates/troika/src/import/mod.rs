@@ -77,10 +77,11 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     let mut verdict = ImportVerdict::of(&translation);
     let unused = KeyOutcome::Changed(activemq::STORE_UNUSED.into());
     let needs_cluster = verdict.starts() && translation.keys.iter().any(|it| it.outcome == unused);
-    if let Some(xml) = activemq::find(file).filter(|_| needs_cluster)
-        && let Err(reason) = crate::activemq::load(&xml, None)
-    {
-        verdict.add_failed_start(reason);
+    if let Some(xml) = activemq::find(file).filter(|_| needs_cluster) {
+        match crate::activemq::load(&xml, None) {
+            Ok(config) => machine::check_secret(&config, &mut verdict),
+            Err(reason) => verdict.add_failed_start(reason),
+        }
     }
     let translation = translation.without_store();
     report(&translation);

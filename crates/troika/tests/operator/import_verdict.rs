@@ -47,7 +47,7 @@ fn a_database_needs_a_cluster_and_an_embedded_broker_cannot_switch() {
     check(&with("")[..1], [1, 1], &[advice]);
     check(&with("[cluster]"), [1, 1], &["needs cluster.advertise"]);
     let whole = "cluster = { nodes = ['a', 'b'], advertise = 'a', secret_file = 's' }";
-    check(&with(whole), [0, 4], &["it is unused"]);
+    check(&with(whole), [0, 4], &["it is unused", "s is missing"]);
     let xml = "<broker><transportConnectors><transportConnector uri='vm://a'/></transportConnectors></broker>";
     check(
         &[("activemq.xml", xml)],
