@@ -59,6 +59,10 @@ struct ConvertedView<'a> {
 }
 
 impl Properties for ConvertedView<'_> {
+    fn due_in_ms(&self) -> Option<u64> {
+        self.own.due_in_ms()
+    }
+
     fn property(&self, name: &str) -> Option<Value<'_>> {
         if !names_section(name) {
             return self.own.property(name);
