@@ -249,8 +249,8 @@ section! {
         /// gives a warning.
         #[serde(skip_serializing_if = "Option::is_none")]
         password_pattern: Option<String>;
-        /// New passwords are stored with this hash: `argon2id`, or RabbitMQ's `pbkdf2`, `sha256`, `sha512` or `md5`. The
-        /// last three are [fast to check and to guess](../operate/passwords.md#choose-the-hash).
+        /// New passwords are stored with this hash: `argon2id`, or RabbitMQ's `pbkdf2`, `sha256`, `sha512` or `md5`.
+        /// The last three are [fast to check and to guess](../operate/passwords.md#choose-the-hash).
         #[serde(skip_serializing_if = "password::PasswordHashing::is_default")]
         password_hashing: password::PasswordHashing;
         /// OpenWire, STOMP, AMQP 1.0 and MQTT clients from all networks need no credentials. A written `false`

@@ -167,9 +167,9 @@ impl XmlTranslator<'_> {
                     Refused("it must be true or false".into())
                 }
                 "enableOCSP" | "enableCRLDP" | "needClientAuth" if !is_on(text) => Taken(USUAL.into()),
-                "enableOCSP" | "enableCRLDP" => {
-                    Refused("Troika asks no server whether a certificate is revoked; remove this, and use crlPath".into())
-                }
+                "enableOCSP" | "enableCRLDP" => Refused(
+                    "Troika asks no server whether a certificate is revoked; remove this, and use crlPath".into(),
+                ),
                 "certAlias" | "alias" => Changed("of several keys in a store, the first is used".into()),
                 "needClientAuth" => take(true.into()),
                 _ if CLIENT_KEYS.contains(ours) && !needs_certificate => Omitted("it needs needClientAuth".into()),
