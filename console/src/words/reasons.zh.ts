@@ -570,6 +570,7 @@ export const reasons: Record<string, string> = {
   'user "{}" already exists': '用户“{1}”已存在',
   'the password is blank': '密码为空',
   'the password must be a text': '密码必须是文本',
+  'password must be a string': '密码必须是字符串',
   'secret_key is no text, or empty': 'secret_key 不是文本，或为空',
   'no random salt: {}': '无法生成随机盐值：{1}',
   'this is not a password hash: `troika hash-password` prints one':
