@@ -22,6 +22,7 @@ const CORRECTED: &[(&str, &str)] = &[
     ("amqp_migration", INCOMPLETE_CUTOVER),
     ("amqp_permissions", REVOKED_RIGHT),
     ("amqp_shovels", "it expects that a shovel's creator cannot read its password"),
+    ("cluster A/B/C of ActiveMQ on shared storage", "it takes all digits of `activemq status` for the process id"),
     ("cluster hands a virtual host to another under load", "it expects the exit code 0 of an unverified cutover"),
     ("cluster has ActiveMQ's features from machine version 3", OLD_MACHINE_VERSION),
     ("cluster soak of one node", "it expects that the default retention removes unread messages"),

@@ -95,7 +95,7 @@ impl LayoutBroker {
         typed(
             cluster,
             self.node,
-            &format!("kill -9 $({status} | tr -cd 0-9)"),
+            &format!("kill -9 $({status} | head -n 1 | tr -cd 0-9)"),
         )?;
         cluster.wait("it has ended", |cluster| {
             typed(cluster, self.node, &format!("! {status}")).map(drop)
