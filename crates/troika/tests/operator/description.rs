@@ -256,6 +256,8 @@ fn answers_are_as_described() {
         }
     }
     assert_eq!(api.check("GET", "/troika/timelines", "?id=a", ""), 200);
+    let to_hash = r#"{"password": "a password"}"#;
+    assert_eq!(api.check("POST", "/auth/hash_password", "", to_hash), 200);
     let with_channels = api.connection.clone();
     let stream = dial(listener(dir.path(), "amqp"));
     let mut client = BlockingAmqp10::log_in(stream, password("guest", "guest")).unwrap();

@@ -199,7 +199,7 @@ const TABLE: &[Row] = &[
             .request(w, RequestCode::BatchAckMessage, &[], body);
         answer.code.to_string()
     }),
-    Row("RocketMQ: declare POP mode", &["c CG"], |w, c| {
+    Row("RocketMQ: declare POP mode", &["c CG", "r T"], |w, c| {
         let body = br#"{"consumerGroup":"CG","mode":"POP","topic":"T"}"#;
         let answer = c
             .rocketmq
