@@ -253,7 +253,7 @@ pub(super) fn parse_conf(
     let mut lines = Vec::new();
     let mut numbered = (1..).zip(text.lines());
     while let Some((number, line)) = numbered.next() {
-        let line = line.trim();
+        let line = line.trim_start();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
@@ -279,10 +279,18 @@ pub(super) fn parse_conf(
                 false => "a line must be key = value, or a comment after #".into(),
             }));
         };
-        let value = match value.trim().strip_prefix(LONG_QUOTE) {
-            Some(start) => long_value(start, numbered.by_ref().map(|(_, line)| line))
-                .ok_or_else(|| wrong(format!("its {LONG_QUOTE} is not closed")))?,
-            None => bare(value).to_owned(),
+        let (value, further) = (value.trim_start(), numbered.clone().map(|(_, line)| line));
+        let value = match quoted(value, further) {
+            Some((value, further_lines)) => {
+                numbered.by_ref().take(further_lines).for_each(drop);
+                value
+            }
+            None if value.starts_with(LONG_QUOTE) => {
+                return Err(wrong(format!(
+                    "its {LONG_QUOTE} is not closed at the end of a line"
+                )));
+            }
+            None => value.split('#').next().unwrap_or("").trim_end().to_owned(),
         };
         if let Some(file) = value
             .strip_prefix("$(<")
@@ -319,26 +327,24 @@ fn check_line_ends<'t>(
     })
 }
 
-/// A value of several lines, such as a query. `start` follows its opening quotes.
-fn long_value<'t>(start: &'t str, further: impl Iterator<Item = &'t str>) -> Option<String> {
+/// A value in one or three single quotes, and the number of `further` lines that it takes. It keeps its spaces, but
+/// three quotes drop the line breaks and quotes at both of its ends.
+///
+/// `None` unless only a comment follows the closing quotes. Before RabbitMQ knew quotes, they were part of the value.
+fn quoted<'t>(start: &'t str, further: impl Iterator<Item = &'t str>) -> Option<(String, usize)> {
+    let (quote, edges): (_, &[char]) = match start.starts_with(LONG_QUOTE) {
+        true => (LONG_QUOTE, &['\'', '\n']),
+        false => ("'", &[]),
+    };
     let mut value = String::new();
-    for line in [start].into_iter().chain(further) {
-        match line.split_once(LONG_QUOTE) {
-            Some((end, _)) => return Some((value + end).trim().to_owned()),
-            None => value.extend([line, "\n"]),
+    for (count, line) in (0..).zip([start.strip_prefix(quote)?].into_iter().chain(further)) {
+        if let Some((end, after)) = line.split_once(quote) {
+            let is_last = matches!(after.trim_start().chars().next(), None | Some('#'));
+            return is_last.then(|| ((value + end).trim_matches(edges).to_owned(), count));
         }
+        value.extend([line, "\n"]);
     }
     None
-}
-
-/// A value without its comment. In single quotes, it may contain `#`.
-fn bare(value: &str) -> &str {
-    let value = value.trim();
-    let quoted = value.strip_prefix('\'');
-    match quoted.and_then(|rest| rest.split_once('\'')) {
-        Some((inner, _)) => inner,
-        None => value.split('#').next().unwrap_or_default().trim_end(),
-    }
 }
 
 fn interpolate(mut rest: &str, variable: fn(&str) -> Option<String>) -> Result<String, String> {
@@ -352,4 +358,44 @@ fn interpolate(mut rest: &str, variable: fn(&str) -> Option<String>) -> Result<S
         rest = after;
     }
     Ok(value + rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values(text: &str) -> Result<Vec<String>, ConfigError> {
+        let lines = parse_conf(Path::new("f"), text, |_| None)?.into_iter();
+        Ok(lines.map(|it| it.value).collect())
+    }
+
+    #[test]
+    fn quotes_enclose_lines_and_spaces() {
+        for (value, expected) in [
+            ("'one \n# two\nc = 3' # four", "one \n# two\nc = 3"),
+            ("'\n one'", "\n one"),
+            ("''", ""),
+            ("'''\n  it's \n two \n''' # three", "  it's \n two "),
+            ("''' one '''", " one "),
+            ("'''\n'one'\n'''", "one"),
+            ("'one # two", "'one"),
+            ("'one\n# it's two", "'one"),
+            ("'one'two ", "'one'two"),
+        ] {
+            let found = values(&format!("a = {value}\nb = 2")).unwrap();
+            assert_eq!(found, [expected, "2"], "{value}");
+        }
+    }
+
+    #[test]
+    fn a_fault_at_or_behind_quotes_has_its_line() {
+        for (text, expected) in [
+            ("a = 'one\ntwo'\nthree", "line 3: a line must be"),
+            ("\na = '''one\nb = 2", "line 2: its ''' is not closed"),
+            ("a = '''one''' b = 2", "line 1: its ''' is not closed"),
+        ] {
+            let error = values(text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 }
