@@ -2380,6 +2380,8 @@ export interface RabbitQueue {
   durable: boolean;
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
+  /** When the oldest message of a stream has arrived, in milliseconds since 1970. */
+  first_timestamp?: number;
   /** The time that the sender has given to the first message, in seconds since 1970. */
   head_message_timestamp?: number | null;
   internal: boolean;
@@ -2452,6 +2454,8 @@ export interface RabbitQueueDetails {
   effective_policy_definition: Record<string, unknown>;
   exclusive: boolean;
   exclusive_consumer_tag: string | null;
+  /** When the oldest message of a stream has arrived, in milliseconds since 1970. */
+  first_timestamp?: number;
   /** The time that the sender has given to the first message, in seconds since 1970. */
   head_message_timestamp?: number | null;
   idle_since?: string;

@@ -85,6 +85,18 @@ pub fn head_timestamps(
     Ok(messages.iter().map(earliest).collect())
 }
 
+/// When the oldest message of each of at most [`SLICE_MAX`] streams has arrived. Leaves out an empty one.
+pub fn stream_starts(
+    handle: &ControlHandle,
+    ids: &[QueueId],
+) -> Result<BTreeMap<QueueId, Millis>, LoopEnded> {
+    let rows = ids.iter().zip(queue_heads(handle, ids)?);
+    let rows = rows.map(|(id, it)| Vec::from_iter(it.retained.map(|at| (HeadOf::Queue(*id), at))));
+    let found = ids.iter().zip(messages_of(handle, &Vec::from_iter(rows))?);
+    let times = found.filter_map(|(id, messages)| Some((*id, messages.first()?.received)));
+    Ok(times.collect())
+}
+
 /// Leaves out a group in a topic in which nothing waits for it.
 pub fn of_groups(handle: &ControlHandle, cursors: &[CursorReport]) -> Result<GroupAges, LoopEnded> {
     let behind = cursors.iter().filter(|it| it.lag > it.leased);

@@ -172,6 +172,8 @@ pub struct QueueHeads {
     pub ready: Vec<Position>,
     /// When the first waiting hand-off arrived. It is older than all stored messages, so the other fields are empty.
     pub handed_off: Option<Millis>,
+    /// The oldest message of a stream. None of its messages waits, so the other fields are empty.
+    pub retained: Option<Position>,
 }
 
 /// The deliveries of a queue that have been unsettled for the longest time.

@@ -2,6 +2,7 @@
 //! rely on.
 
 use std::net::SocketAddr;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
@@ -126,6 +127,24 @@ fn lists_and_virtual_hosts_have_counts_and_samples() {
     );
     let expected = json!({"messages": 1, "messages_ready": 1, "message_stats": {"publish": 1}});
     assert_eq!(counts, expected);
+}
+
+#[test]
+fn a_stream_has_the_arrival_of_its_oldest_message() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = http::start(dir.path());
+    let stream = json!({"durable": true, "arguments": {"x-queue-type": "stream"}});
+    put(api, "/queues/%2F/q", stream);
+    assert_eq!(get(api, "/queues/%2F/q").get("first_timestamp"), None);
+    publish(api, "", json!({"timestamp": 5}));
+    let first = get(api, "/queues/%2F/q")["first_timestamp"].clone();
+    let arrival = UNIX_EPOCH + Duration::from_millis(first.as_u64().unwrap());
+    let distance = arrival.elapsed().unwrap_or_else(|ahead| ahead.duration());
+    assert!(distance < Duration::from_secs(3600), "{first}");
+    publish(api, "", json!({}));
+    let listed = &get(api, "/queues")[0];
+    assert_eq!(listed["first_timestamp"], first);
+    assert_eq!(listed.get("oldest_age_seconds"), None);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::rabbitmq::{RabbitQueue, RabbitVhost};
 use api::request::ListedObjects;
 use broker::id::QueueId;
-use broker::topology::{Binding, Namespace, PolicyLayer, Queue, Topology};
+use broker::topology::{Binding, Namespace, PolicyLayer, Queue, QueueType, Topology};
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use super::replicas::ReplicaNames;
@@ -114,6 +114,10 @@ pub fn queue_rows(
     }
     let times = ages::of_queues(handle, &ids)?.into_iter();
     let times = times.zip(ages::head_timestamps(handle, &ids)?);
+    let streams = queues
+        .iter()
+        .filter(|it| it.spec.queue_type == QueueType::Stream);
+    let starts = ages::stream_starts(handle, &Vec::from_iter(streams.map(|it| it.id)))?;
     let reports = queries::queue_reports(handle, ids)?;
     let found = queues.iter().zip(reports.into_iter().zip(sizes)).zip(times);
     let replicas = ReplicaNames::of(handle)?;
@@ -121,6 +125,7 @@ pub fn queue_rows(
         let mut row = objects::queue(queue, &report?, &sizes?, topology, handle.node());
         row.oldest_age_seconds = age.map(|it| it.seconds);
         row.head_message_timestamp = timestamp.map(Some);
+        row.first_timestamp = starts.get(&queue.id).map(|it| it.0);
         if let Some(replicas) = &replicas {
             replicas.add_to_queue(queue, &mut row);
         }

@@ -98,6 +98,7 @@ pub fn queue(
         delayed_retry: is_quorum.then(|| delayed_retry(spec)),
         oldest_age_seconds: None,
         head_message_timestamp: None,
+        first_timestamp: None,
         consumer_capacity: capacity,
         consumer_utilisation: capacity,
         message_bytes: unless_stream(sizes.body_bytes),

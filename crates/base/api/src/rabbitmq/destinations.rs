@@ -82,6 +82,9 @@ pub struct RabbitQueue {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(extend("or_null" = true)))]
     pub head_message_timestamp: Option<Option<u64>>,
+    /// When the oldest message of a stream has arrived, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_timestamp: Option<u64>,
     /// From 0 to 1: how often a consumer can take another message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer_capacity: Option<f64>,

@@ -52,9 +52,15 @@ impl Dispatch {
         })
     }
 
-    /// `None` for a stream, whose messages wait for nobody. Reads no index entry.
+    /// Reads no index entry.
     pub fn queue_heads(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueHeads> {
-        let known = shard_state.queue(queue).filter(|it| !it.is_stream())?;
+        let known = shard_state.queue(queue)?;
+        if known.is_stream() {
+            return Some(QueueHeads {
+                retained: known.next_live(Position(0)),
+                ..QueueHeads::default()
+            });
+        }
         let state = self.queues.get(&queue);
         let handed_off = state.and_then(|it| it.hand_off_arrival());
         if handed_off.is_some() {
@@ -75,7 +81,7 @@ impl Dispatch {
         Some(QueueHeads {
             first: known.next_live(Position(0)),
             ready: ready.collect(),
-            handed_off,
+            ..QueueHeads::default()
         })
     }
 

@@ -27,7 +27,7 @@ impl Node {
         Some(report)
     }
 
-    /// `None` for a stream, and if the queue does not exist.
+    /// `None` if the queue does not exist.
     pub fn queue_heads(&self, queue: QueueId) -> Option<QueueHeads> {
         let shard = &self.shards[queue.shard()];
         shard.dispatch.queue_heads(queue, &shard.state)
