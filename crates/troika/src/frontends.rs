@@ -271,6 +271,10 @@ fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings 
             bytes_max: config.broker.backlog_pull_bytes,
         },
         metrics_port: config.listeners.port(ListenerName::RocketmqMetrics),
+        proxy_port: config
+            .listeners
+            .port(ListenerName::Grpc)
+            .filter(|port| *port != 0 && config.proxy_launch().is_some()),
         retention_hours: retention_hours(&config.retention),
         disk_cleaning_percent: Some(config.limits.disk_cleaning_percent).filter(|it| *it > 0),
         has_public_lists: !config

@@ -56,6 +56,8 @@ headers! {
     /// The answer to [`INTRODUCE`].
     ProxyIntroductionResponse {
         "slave" is_slave: bool,
+        /// The gRPC port of a broker with `--enable-proxy`.
+        "proxyPort" proxy_port: Option<i32>,
         /// The proxy seems to be on the broker's machine, and is believed only if it dials from [`loopback_for`].
         "wantsLoopback" wants_loopback: bool,
         /// The client's address is believed only after [`PROVE_PROXY`].

@@ -50,6 +50,8 @@ pub struct RocketmqSettings {
     pub backlog_pull: PullLimits,
     /// The port of RocketMQ's metrics. Without one, nothing is counted for them.
     pub metrics_port: Option<u16>,
+    /// The gRPC port of a broker with `--enable-proxy`. Its slaves send their gRPC clients there.
+    pub proxy_port: Option<u16>,
     /// A name server without a broker tells its routes to every peer. Not so at a port that only trust has opened.
     pub has_public_lists: bool,
     /// How to open the broker's port to other machines, if trust would do that.
@@ -123,6 +125,7 @@ impl Default for RocketmqSettings {
             pull: PullLimits::default(),
             backlog_pull: PullLimits::default(),
             metrics_port: None,
+            proxy_port: None,
             has_public_lists: true,
             remedy_for_port: None,
         }

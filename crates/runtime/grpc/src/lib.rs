@@ -13,9 +13,9 @@
 //!
 //! For the broker of this process, the proxy has no copy of the topology: the front end checks a message's type and
 //! chooses its queue, so no cache is stale. Routes repeat the client's endpoints, because the server cannot know a
-//! mapped port. A topic without a type takes all types; Apache's default would refuse the first delayed message of a
-//! user without `mqadmin`. The message types are written by hand, so that the build needs no `protoc`, and a scenario
-//! compares them with Apache's descriptors.
+//! mapped port; only a slave names its master. A topic without a type takes all types; Apache's default would refuse
+//! the first delayed message of a user without `mqadmin`. The message types are written by hand, so that the build
+//! needs no `protoc`, and a scenario compares them with Apache's descriptors.
 //!
 //! Invariants:
 //! - Each connection to a broker belongs to one client's socket, and ends with it. The client ends with its

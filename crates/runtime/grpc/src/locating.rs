@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 
 use crate::brokers::{BrokerHandle, Freshness, first_answer, is_outage, master_of, no_broker};
 use crate::link::AwaitedAnswer;
-use crate::proto::{Status, code};
+use crate::proto::{Endpoints, Status, code};
 use crate::session::GrpcSession;
 use crate::translate::metadata::CallMetadata;
-use crate::translate::route::open_queues;
+use crate::translate::route::{endpoint, open_queues};
 use crate::translate::send::OutgoingMessage;
 
 /// The queues of the brokers that have a master.
@@ -95,7 +95,22 @@ impl GrpcSession {
         let names = description.broker_names.iter().filter(|_| !has_master);
         self.own_names
             .replace(names.map(|it| it.as_str().into()).collect());
+        let master_name = description.broker_names.first().filter(|_| has_master);
+        self.master_name.replace(master_name.cloned());
         Ok(description)
+    }
+
+    /// On a slave, the endpoint of its master's proxy, as in Apache's routes. The clients then need no slave to send
+    /// and receive. `None` while the master does not answer, or if it has no proxy.
+    pub async fn proxy_of_master(&self) -> Option<Endpoints> {
+        let name = self.master_name.borrow().clone()?;
+        if !self.brokers.is_responsive(&name).await {
+            return None;
+        }
+        let remote = self.brokers.link(&name).ok()?;
+        let greeted = remote.greeted()?;
+        let (host, _) = greeted.master.as_ref()?.rsplit_once(':')?;
+        Some(endpoint(host.trim_matches(['[', ']']), greeted.proxy_port?))
     }
 
     /// Checks the credentials, and describes a topic with the queues of all its brokers, and a group.

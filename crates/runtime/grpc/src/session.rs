@@ -49,6 +49,8 @@ pub struct GrpcSession {
     pub link: Rc<FrontendLink>,
     /// The broker groups that it serves, by their numbers. They are known after the first call.
     pub own_names: RefCell<Vec<Rc<str>>>,
+    /// On a slave with name servers, the name of its master. `own_names` is then empty.
+    pub master_name: RefCell<Option<String>>,
     pub brokers: BrokerLinks,
     pub calls: CallSlots,
     pub requests: HeldBytes,
@@ -88,6 +90,7 @@ impl GrpcSession {
             local: client.peer.local,
             link,
             own_names: RefCell::default(),
+            master_name: RefCell::default(),
             calls: CallSlots::default(),
             requests: HeldBytes::charged(memory, MemoryKind::Uploads),
             answers,

@@ -153,9 +153,9 @@ fn introduce(
     caller
         .identity
         .use_proxy(caller.session, peer, login, access);
-    let is_slave = scope.shared.is_slave();
     Ok(ProxyIntroductionResponse {
-        is_slave,
+        is_slave: scope.shared.is_slave(),
+        proxy_port: scope.shared.settings.proxy_port.map(i32::from),
         wants_loopback,
         challenge,
     })

@@ -44,6 +44,8 @@ pub struct GreetedBroker {
     pub kind: BrokerKind,
     /// The master that the name servers listed. The link may lead to another node of its cluster, or to a slave.
     pub master: Option<String>,
+    /// The gRPC port of that master, if the link leads to it and it has a proxy.
+    pub proxy_port: Option<i32>,
 }
 
 pub async fn dial(
@@ -58,25 +60,31 @@ pub async fn dial(
     let master = master_of(broker);
     let attempts = broker.broker_addrs.values().map(|address| async move {
         let greeted = greet(address, client, proxy).await;
-        let (socket, kind, is_slave) = greeted.map_err(|why| format!("{address}: {why}"))?;
+        let (socket, kind, answer) = greeted.map_err(|why| format!("{address}: {why}"))?;
+        let may_be_slave = answer.as_ref().is_none_or(|it| it.is_slave);
         // Each node of a Troika cluster serves as its master.
         match master.filter(|master| *master != address.as_str()) {
-            Some(master) if is_slave => Err(format!("its master {master} does not answer")),
-            _ => Ok((socket, kind)),
+            Some(master) if may_be_slave => Err(format!("its master {master} does not answer")),
+            Some(_) => Ok((socket, kind, None)),
+            None => Ok((socket, kind, answer.and_then(|it| it.proxy_port))),
         }
     });
     let attempts = attempts.map(|attempt| async { attempt.await.map_err(internal) });
-    let (socket, kind) = first_answer(attempts).await?;
-    let master = master.map(String::from);
-    Ok((socket, GreetedBroker { kind, master }))
+    let (socket, kind, proxy_port) = first_answer(attempts).await?;
+    let greeted = GreetedBroker {
+        kind,
+        master: master.map(String::from),
+        proxy_port: master.and(proxy_port),
+    };
+    Ok((socket, greeted))
 }
 
-/// Also returns whether the broker may be a slave.
+/// Also returns the answer of a Troika broker to the introduction.
 async fn greet(
     address: &str,
     client: &ProxiedClient,
     proxy: &Proxy,
-) -> Result<(PeerSocket, BrokerKind, bool), String> {
+) -> Result<(PeerSocket, BrokerKind, Option<ProxyIntroductionResponse>), String> {
     let introduce = async |own_address, is_tls| {
         let mut socket = connect(address, own_address, is_tls, &proxy.dialler).await?;
         let header = ProxyIntroduction {
@@ -120,7 +128,7 @@ async fn greet(
             } else if let Some(challenge) = header.challenge {
                 prove(&mut socket, address, (challenge, client.address), proxy).await?;
             }
-            return Ok((socket, BrokerKind::Troika, header.is_slave));
+            return Ok((socket, BrokerKind::Troika, Some(header)));
         }
         Some(ResponseCode::RequestCodeNotSupported) => false,
         Some(ResponseCode::NoPermission) => true,
@@ -143,7 +151,7 @@ async fn greet(
             checks_credentials,
             has_acl_1,
         },
-        true,
+        None,
     ))
 }
 

@@ -215,6 +215,7 @@ impl GrpcCall {
             .session
             .describe(&self.caller, Some(topic), None)
             .await?;
+        let endpoints = self.session.proxy_of_master().await.unwrap_or(endpoints);
         self.check_backlog()?;
         route::route(&request.topic, &endpoints, &description)
     }
@@ -229,6 +230,7 @@ impl GrpcCall {
             .session
             .describe(&self.caller, Some(topic), Some(group));
         let description = described.await?;
+        let endpoints = self.session.proxy_of_master().await.unwrap_or(endpoints);
         self.check_backlog()?;
         route::assignment(&request.topic, &endpoints, &description)
     }

@@ -77,6 +77,7 @@ pub mod permission {
 pub mod address_scheme {
     pub const IPV4: i32 = 1;
     pub const IPV6: i32 = 2;
+    pub const DOMAIN_NAME: i32 = 3;
 }
 
 pub mod filter_type {

@@ -1,7 +1,7 @@
-//! Routes and assignments. The proxy serves every queue, so all have the endpoints with which the client has asked.
-//! Only these are known to work from there, through any proxy or mapped port.
+//! Routes and assignments. A proxy serves every queue, so all have the same endpoints: those with which the client has
+//! asked. Only these are known to work from there, through any proxy or mapped port. A slave names its master instead.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use prost::Message;
 use remoting::body::{GrpcDescription, QueueData};
@@ -30,18 +30,24 @@ pub fn endpoints(asked: Option<Endpoints>, dialled: SocketAddr) -> Result<Endpoi
             Err(Status::new(code::ILLEGAL_ACCESS_POINT, message).at("endpoints in a gRPC request"))
         }
         None => {
-            let ip = dialled.ip().to_canonical();
-            Ok(Endpoints {
-                scheme: match ip.is_ipv4() {
-                    true => address_scheme::IPV4,
-                    false => address_scheme::IPV6,
-                },
-                addresses: vec![proto::Address {
-                    host: ip.to_string(),
-                    port: dialled.port().into(),
-                }],
-            })
+            let host = dialled.ip().to_canonical().to_string();
+            Ok(endpoint(&host, dialled.port().into()))
         }
+    }
+}
+
+/// `host` is a name, or an address without brackets.
+pub fn endpoint(host: &str, port: i32) -> Endpoints {
+    Endpoints {
+        scheme: match host.parse() {
+            Ok(IpAddr::V4(_)) => address_scheme::IPV4,
+            Ok(IpAddr::V6(_)) => address_scheme::IPV6,
+            Err(_) => address_scheme::DOMAIN_NAME,
+        },
+        addresses: vec![proto::Address {
+            host: host.to_owned(),
+            port,
+        }],
     }
 }
 

@@ -90,6 +90,28 @@ fn messages_pass_over_the_slave_of_a_dead_master() {
 }
 
 #[test]
+fn the_routes_of_a_slave_lead_to_its_master_while_that_answers() {
+    let master = "brokerName=broker-a\nbrokerRole=ASYNC_MASTER";
+    let slave = "brokerName=broker-a\nbrokerId=1\nbrokerRole=SLAVE";
+    let (mut all, masters) = start(&[master, TWO_MASTERS[1], slave]);
+    all.declare("T", &masters);
+    let (of_master, of_slave) = (all.proxy(0), all.proxy(2));
+    let mut caller = GrpcCaller::new(dial(of_slave));
+    let mut leads_to = |port: u16| {
+        let route: proto::QueryRouteResponse = caller.call("QueryRoute", &route_of("T"));
+        let wanted = grpc::translate::route::endpoint(&of_master.ip().to_string(), port.into());
+        let brokers = route.message_queues.into_iter().filter_map(|it| it.broker);
+        let named = Vec::from_iter(brokers.filter_map(|it| it.endpoints));
+        !named.is_empty() && named.iter().all(|it| *it == wanted)
+    };
+    until("the route names the master", || {
+        leads_to(of_master.port() + 1)
+    });
+    all.servers.get_mut(&0).unwrap().process.kill();
+    until("the route names the slave", || leads_to(of_slave.port()));
+}
+
+#[test]
 fn a_cluster_of_three() {
     let keys = [0, 1, 2].map(|number| {
         format!(
