@@ -216,6 +216,16 @@ impl ConnectionParts {
             return Err(refused.into());
         }
         match request.code {
+            Code::GetBrokerConfig
+            | Code::GetBrokerRuntimeInfo
+            | Code::GetAllDelayOffset
+            | Code::GetBrokerHaStatus
+                if !scope.caller.rights().may_inspect_broker(scope.cx) =>
+            {
+                let remark = "no permission: this request needs a user with the tag administrator or monitoring, or \
+                              an entry that allows Get for *";
+                Err(RocketmqError::new(ResponseCode::NoPermission, remark).into())
+            }
             Code::SendMessage | Code::SendMessageV2 | Code::SendBatchMessage => {
                 let result = self.producer.send(request, scope);
                 if let Err(RequestError::Refused(_)) = &result {

@@ -559,6 +559,40 @@ fn only_an_account_gets_the_checks_of_acl_1() {
 }
 
 #[test]
+fn the_settings_and_the_state_of_the_broker_need_a_right_for_the_whole_cluster() {
+    let codes = |it: &mut AclWorld| {
+        let requests = [
+            Code::GetBrokerConfig,
+            Code::GetBrokerRuntimeInfo,
+            Code::GetAllDelayOffset,
+            Code::GetBrokerHaStatus,
+        ];
+        requests.map(|code| it.user.request(&mut it.world, code, &[], &[]).code)
+    };
+    for (entries, code) in [
+        (&["Custom Topic:pay Pub Allow"][..], 16),
+        (
+            &["Custom Topic:* All Allow", "Custom Group:* All Allow"],
+            16,
+        ),
+        (&["Custom * Pub,Sub Allow"], 16),
+        (&["Custom * Get Allow"], 0),
+        (&["Default * All Allow", "Custom * Get Deny"], 16),
+    ] {
+        let mut it = AclWorld::new();
+        it.add(entries);
+        assert_eq!(codes(&mut it), [code; 4], "{entries:?}");
+        let body = json!({"userType": "Super"});
+        assert_eq!(it.set_user(Code::AuthUpdateUser, &body).code, 0);
+        assert_eq!(codes(&mut it), [0; 4], "{entries:?}");
+    }
+    let mut it = AclWorld::on(harness(), "account");
+    let account = [("accessKey", "account"), ("secretKey", SIGNING_SECRET)];
+    assert_eq!(it.ask(Code::UpdateAndCreateAclConfig, &account).code, 0);
+    assert_eq!(codes(&mut it), [0; 4]);
+}
+
+#[test]
 fn amqp_obeys_a_denial_and_gains_nothing_from_an_allowance() {
     let mut world = testbed::transcript::harness();
     for topic in ["pay", "news"] {

@@ -189,6 +189,24 @@ impl Rights {
         })
     }
 
+    /// Whether a RocketMQ client may read the settings and the state of the broker. ACL 2.0 asks for `Get` on the
+    /// cluster, which only an entry for `*` gives here. ACL 1.0 lets every account read them.
+    pub fn may_inspect_broker(&self, cx: &Context<'_>) -> bool {
+        let (Some(user), ProtocolRules::Rocketmq { source, .. }) = (self.user(), &self.rules)
+        else {
+            return false;
+        };
+        let by_entry = self.summary(cx).has_rules.then(|| {
+            let rules = cx.names.access(user.id()).rules();
+            let general = Vec::from_iter(rules.iter().filter(|it| it.kind.is_none()).cloned());
+            let source = Some(*source).filter(|it| !it.is_unspecified());
+            let (get, any) = ([RuledOperation::Inspect], Resource::Group(""));
+            decide(&general, user.id(), &get, any, source, cx.names).map(|rule| rule.allows)
+        });
+        let by_kind = || self.is_account(cx) || self.is_unrestricted(cx) || self.is_observer(cx);
+        self.is_administrator(cx) || by_entry.flatten().unwrap_or_else(by_kind)
+    }
+
     /// Checks a right for a name in the namespace of the connection.
     #[inline]
     pub fn check(

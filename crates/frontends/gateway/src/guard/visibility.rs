@@ -56,6 +56,11 @@ impl Rights {
 
     /// Whether the user may learn of sums over all virtual hosts: it may monitor the server, or there is only its own.
     pub fn may_see_totals(&self, cx: &Context<'_>) -> bool {
+        self.user().is_some() && (cx.topology.namespace_count() == 1 || self.is_observer(cx))
+    }
+
+    /// Whether the user has one of the [`OBSERVER_TAGS`].
+    pub(super) fn is_observer(&self, cx: &Context<'_>) -> bool {
         let Some(user) = self.user() else {
             return false;
         };
@@ -68,7 +73,7 @@ impl Rights {
             Some(stored) => stored.tags.iter().any(|own| **own == *tag),
             None => user.has_tag(tag),
         };
-        cx.topology.namespace_count() == 1 || OBSERVER_TAGS.into_iter().any(has_tag)
+        OBSERVER_TAGS.into_iter().any(has_tag)
     }
 
     /// Whether another broker may learn of the consumers of a destination. It forwards messages only to those that it
