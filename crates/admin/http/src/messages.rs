@@ -9,6 +9,7 @@ use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::memory::MemoryShortage;
 use broker::topology::{PublishRate, Topology};
+use config::HttpConfig;
 use control::amqp_session::{AmqpFailure, AmqpSession};
 use control::rabbitmq::{arguments, message};
 use serde_json::{Map, Value, json};
@@ -19,8 +20,7 @@ use super::login::ApiUser;
 use super::reply::{ApiError, ApiReply, ApiResult, EncodedList};
 use super::request::ApiRequest;
 
-/// No more messages are taken from a queue in one request: the reply is built in memory.
-const REPLY_BYTES_MAX: usize = 64 << 20;
+const GET_COUNT: Limit = Limit::set_by("messages of an HTTP request", "http.max_get_count");
 /// A reply can have this size even if memory is short.
 const REPLY_BYTES_MIN: usize = 256 << 10;
 
@@ -251,6 +251,11 @@ pub(super) fn get(request: &ApiRequest) -> ApiResult<Vec<RabbitMessage>> {
     let fields = request.fields(&["ackmode", "count", "encoding"], &["truncate"])?;
     let mode = GetMode::parse(fields["ackmode"].as_str().unwrap_or_default())?;
     let count = read_count(&fields["count"])?;
+    if let Some(max) = request.node.http.max_get_count.filter(|max| count > *max) {
+        let text =
+            format!("Invalid count value: {count}. It must be an integer between 1 and {max}");
+        return Err(ApiError::bad_request(text).at(GET_COUNT));
+    }
     let format = BodyFormat {
         is_always_base64: match fields["encoding"].as_str() {
             Some("auto") => false,
@@ -289,7 +294,8 @@ fn take(
 ) -> Result<EncodedList<RabbitMessage>, AmqpFailure> {
     let mut session = AmqpSession::open(&request.local_user())?;
     let (mut text, mut tags) = (EncodedList::new(), Vec::new());
-    while tags.len() < count && text.bytes() < REPLY_BYTES_MAX {
+    let mut body_bytes_left = request.node.http.max_get_bytes;
+    while tags.len() < count && body_bytes_left > 0 && text.bytes() < HttpConfig::GET_BYTES_MAX {
         session.send(&Method::BasicGet {
             queue,
             no_ack: false,
@@ -308,6 +314,7 @@ fn take(
         let before = text.bytes();
         text.push(&row);
         tags.push(tag);
+        body_bytes_left = body_bytes_left.saturating_sub(row.payload_bytes);
         // The buffer doubles when it grows.
         let has_room = request.memory.try_grow(2 * (text.bytes() - before));
         if !has_room && text.bytes() > REPLY_BYTES_MIN {

@@ -41,6 +41,10 @@ section! {
         session_minutes: u64 = 12 * 60, range(1..), unit("minutes");
         /// The management API refuses a request with a larger body.
         max_body_size: usize = HttpConfig::BODY_BYTES_MAX, range(..=HttpConfig::BODY_BYTES_MAX as u64), unit("bytes");
+        /// A request to `/api/queues/VHOST/NAME/get` may ask for this many messages.
+        max_get_count: Option<usize>, range(1..=u32::MAX as u64), unset("any number");
+        /// Such a request takes no further message once their bodies have this size.
+        max_get_bytes: usize = HttpConfig::GET_BYTES_MAX, range(1..=HttpConfig::GET_BYTES_MAX as u64), unit("bytes");
         /// Each response of the management ports has these headers: `{ strict-transport-security = "max-age=600" }`.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         headers: BTreeMap<String, String>, file_only;
@@ -54,6 +58,8 @@ section! {
 impl HttpConfig {
     /// RabbitMQ's default. Several bodies are in memory at the same time.
     pub const BODY_BYTES_MAX: usize = 20_000_000;
+    /// No more messages are taken from a queue in one request: the reply is built in memory.
+    pub const GET_BYTES_MAX: usize = 64 << 20;
 
     /// Whether `cors_origins` can have this text.
     pub(crate) fn is_cors_origin(text: &str) -> bool {

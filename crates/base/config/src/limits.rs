@@ -39,6 +39,8 @@ section! {
         /// While more of this node's disk is used, the oldest messages of RocketMQ topics
         /// [are deleted](../switch/rocketmq.md#a-full-disk). The value is from 30 to 95, or 0 for never.
         disk_cleaning_percent: u64, unit("percent");
+        /// The name of a new policy may have this length.
+        policy_name_bytes: usize = 255, range(1..=255), unit("bytes");
         /// While the disk has room, RocketMQ topics keep expired messages at least
         /// [as long as Apache's broker](../protocols/rocketmq.md#retention) with commit log files of this size. With 0,
         /// they keep none.

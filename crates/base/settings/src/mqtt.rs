@@ -63,6 +63,8 @@ section! {
         topic_alias_maximum: u16 = 16, range(0..=1024);
         /// A client may have this many subscriptions.
         max_subscriptions: usize = 65_535, range(1..=65_535);
+        /// A SUBSCRIBE or UNSUBSCRIBE with more topic filters closes the connection.
+        max_topic_filters_per_packet: usize = 65_535, range(1..=65_535);
         /// At most this many messages with QoS 0 wait for a session without expiry. With 0, there is no limit.
         max_pending: u32 = 1000;
         /// After its login, a client may send packets up to this size.

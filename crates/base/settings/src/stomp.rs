@@ -29,6 +29,8 @@ section! {
         /// A client may send frames up to this size.
         max_frame_size: usize = StompConfig::FRAME_BYTES_MAX, range(1024..=StompConfig::FRAME_BYTES_MAX as u64),
             unit("bytes");
+        /// A subscription may ask for a prefetch up to this one.
+        max_prefetch_count: u16 = 65_535, range(1..=65_535);
         /// A client must log in within this time.
         login_timeout: u64 = 10_000, range(1..), unit("milliseconds");
     }

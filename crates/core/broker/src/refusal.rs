@@ -164,6 +164,8 @@ impl ResourceWords {
 }
 
 impl Refusal {
+    pub(crate) const POLICY_NAME: &str = "the name of a policy";
+
     /// The limit that has caused it. The server knows the keys of the [configured](crate::topology::TopologyLimits)
     /// ones.
     pub fn limit(&self) -> Option<Limit> {
@@ -177,6 +179,10 @@ impl Refusal {
                 "max-length or max-length-bytes",
             )),
             Refusal::NameTooLong { .. } => Some(Limit::NAME),
+            Refusal::TooLong { what, .. } if *what == Refusal::POLICY_NAME => Some(Limit::set_by(
+                "bytes of the name of a policy",
+                "limits.policy_name_bytes",
+            )),
             Refusal::TooLong { .. } => Some(Limit::fixed("bytes of a text in a declaration")),
             Refusal::LowMemory => Some(Limit::MEMORY),
             Refusal::DiskFull => Some(Limit::fixed("size of the disk")),

@@ -5,8 +5,6 @@ pub(crate) const TOPIC_BYTES_MAX: usize = 4096;
 /// As in Mosquitto. Each level costs a node in the index of the exchange.
 pub(crate) const FILTER_LEVELS_MAX: usize = 200;
 pub(crate) const CLIENT_ID_BYTES_MAX: usize = 1024;
-/// In one SUBSCRIBE or UNSUBSCRIBE, as many as a session can have. The packet is decoded again for each slice.
-pub(crate) const FILTERS_MAX: usize = 65_535;
 /// So many filters of a packet are one change of the topology.
 pub(crate) const FILTER_SLICE: usize = 512;
 /// A connection is not read while this many of its packets wait for their answers.

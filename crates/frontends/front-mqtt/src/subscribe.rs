@@ -26,7 +26,7 @@ use crate::deliver::RetainedLabel;
 use crate::fault::MqttFault;
 use crate::feeds::ShareTerms;
 use crate::groups::{SharedGroups, SharedPlace};
-use crate::limits::{FILTER_LEVELS_MAX, FILTER_SLICE, FILTERS_MAX, SHARES_MAX, TOPIC_BYTES_MAX};
+use crate::limits::{FILTER_LEVELS_MAX, FILTER_SLICE, SHARES_MAX, TOPIC_BYTES_MAX};
 use crate::retained::WantedCopies;
 use crate::shared::MqttScope;
 use crate::subscriptions::MqttSubscription;
@@ -34,6 +34,10 @@ use crate::token::MqttToken;
 
 const SUBSCRIPTIONS: Limit =
     Limit::set_by("subscriptions of an MQTT session", "mqtt.max_subscriptions");
+const FILTERS: Limit = Limit::set_by(
+    "filters in an MQTT packet",
+    "mqtt.max_topic_filters_per_packet",
+);
 const SHARES: Limit = Limit::fixed("shared subscriptions of an MQTT session");
 
 /// A SUBSCRIBE or UNSUBSCRIBE that has no answer yet.
@@ -154,15 +158,16 @@ impl MqttConnection {
         scope: &MqttScope<'_, '_>,
     ) -> Result<PendingFilters, MqttFault> {
         let (mut count, mut bytes) = (0, 0);
-        for filter in filters.take(FILTERS_MAX + 1) {
+        let count_max = scope.shared.settings.mqtt.max_topic_filters_per_packet;
+        for filter in filters.take(count_max + 1) {
             (count, bytes) = (count + 1, bytes + filter.len());
         }
-        if count > FILTERS_MAX {
+        if count > count_max {
             return Err(MqttFault::new(
                 MqttReason::QUOTA_EXCEEDED,
-                format!("a packet must not have more than {FILTERS_MAX} filters"),
+                format!("a packet must not have more than {count_max} filters"),
             )
-            .at(Limit::fixed("filters in an MQTT packet")));
+            .at(FILTERS));
         }
         let work = cost::bytes(bytes) + count as u64 * cost::DESTINATION;
         scope.cx.topology.work().charge(work);

@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -487,4 +488,46 @@ fn definitions_whose_restriction_is_lost_stop_the_start() {
     )
     .unwrap();
     assert!(refusal(command(dir.path())).contains("correct the topic_permissions of user \"ann\""));
+}
+
+#[test]
+fn the_limits_and_the_delay_of_rabbitmq_4_4_apply() {
+    let conf = "listeners.startup_delay = 1\npolicies.max_name_length = 3\nstomp.max_prefetch_count = 9\n\
+        management.polling_consumer.max_messages = 3\nmanagement.polling_consumer.max_payload_bytes = 8";
+    let begun = Instant::now();
+    let started = ConfiguredServer::start(conf, &format!("{PLAIN_HTTP} stomp"));
+    assert!(begun.elapsed().as_secs() >= 1);
+    started
+        .server
+        .says("the start waits for listeners.startup_delay");
+    let api = started.ports["management"];
+
+    let policy = r#"{"pattern": "^x", "definition": {"max-length": 1}}"#;
+    let set = |name: &str| call(api, GUEST, "PUT", &format!("/policies/%2F/{name}"), policy).status;
+    assert_eq!([set("abc"), set("abcd")], [201, 400]);
+
+    let mut stomp = BufReader::new(dial(started.ports["stomp"]));
+    let mut ask = |frame: &str| {
+        write!(stomp.get_mut(), "{frame}\0").unwrap();
+        let mut answer = Vec::new();
+        stomp.read_until(0, &mut answer).unwrap();
+        String::from_utf8(answer).unwrap()
+    };
+    assert!(ask("CONNECT\nlogin:guest\npasscode:guest\n\n").contains("CONNECTED"));
+    for (count, expected) in [(10, "must not exceed 9, got 10"), (9, "RECEIPT")] {
+        let answer = ask(&format!(
+            "SUBSCRIBE\ndestination:/queue/s\nprefetch-count:{count}\nreceipt:r\n\n"
+        ));
+        assert!(answer.contains(expected), "{answer}");
+    }
+
+    for _ in 0..3 {
+        assert!(ask("SEND\ndestination:/queue/q\nreceipt:r\n\nfour").contains("RECEIPT"));
+    }
+    let get = |count: u64| {
+        let body = json!({"count": count, "ackmode": "ack_requeue_false", "encoding": "auto"});
+        call(api, GUEST, "POST", "/queues/%2F/q/get", &body.to_string())
+    };
+    assert_eq!(get(4).status, 400);
+    assert_eq!(get(3).json().as_array().unwrap().len(), 2);
 }

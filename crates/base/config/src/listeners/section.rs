@@ -58,6 +58,8 @@ macro_rules! listeners {
                 /// cannot be among them.
                 #[serde(with = "list")]
                 proxy_protocol: Vec<ListenerName>, kind(Kind::LISTENERS);
+                /// A start waits this long before it opens any port.
+                startup_delay: Option<u32>, range(0..=86_400), unit("seconds"), unset("no delay");
                 /// Only these networks may connect to the listeners in `listeners.proxy_protocol`.
                 #[serde(with = "list")]
                 proxies: Vec<Network> = Network::loopback(), kind(Kind::NETWORKS);

@@ -194,6 +194,7 @@ pub struct TopologyLimits {
     pub retained: usize,
     /// The maximum length of names, and of binding keys that are no patterns.
     pub name_bytes: usize,
+    pub policy_name_bytes: usize,
 }
 
 impl Default for TopologyLimits {
@@ -212,6 +213,7 @@ impl Default for TopologyLimits {
             jobs: 5_000_000,
             retained: 1_000_000,
             name_bytes: 255,
+            policy_name_bytes: 255,
         }
     }
 }

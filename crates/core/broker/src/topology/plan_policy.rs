@@ -75,6 +75,11 @@ impl TopologyScope<'_> {
         let known = self.policy(spec.layer, &spec.name);
         if known.is_none() {
             topology.check_new_name(&spec.name)?;
+            if spec.name.len() > topology.limits.policy_name_bytes {
+                let bytes_max = topology.limits.policy_name_bytes as u64;
+                let what = Refusal::POLICY_NAME;
+                return Err(Refusal::TooLong { what, bytes_max });
+            }
             check_room("policies", topology.policy_count, topology.limits.policies)?;
         }
         topology.check_policy_texts(spec, known.map(|known| &known.spec))?;

@@ -7,6 +7,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValue, Table, TableRef};
 use broker::command_batch::{AckMode, TakeOver};
 use broker::filter::{Literal, Predicate};
+use broker::limits_met::Limit;
 use broker::work::WorkAccount;
 use declarations::activemq::names::TOPICS;
 use declarations::forbidden::Forbidden;
@@ -33,6 +34,10 @@ const OFFSET: &str = "x-stream-offset";
 const FILTER: &str = "x-stream-filter";
 const MATCH_UNFILTERED: &str = "x-stream-match-unfiltered";
 
+const PREFETCH: Limit = Limit::set_by(
+    "prefetch of a STOMP subscription",
+    "stomp.max_prefetch_count",
+);
 /// What bridges are told of a subscription without a window: ActiveMQ's default for queues.
 const ADVISED_PREFETCH: u16 = 1_000;
 
@@ -249,6 +254,11 @@ impl StompAdapter {
         }
         let settled_scope = settled_scope(frame)?;
         let mut consumer = StompConsumer::of(frame, settled_scope, scope.cx.topology.work())?;
+        let (prefetch, max) = (consumer.prefetch, scope.shared.stomp.max_prefetch_count);
+        if prefetch > max {
+            let detail = format!("prefetch-count must not exceed {max}, got {prefetch}");
+            return Err(AdapterError::frame("Invalid header", detail).at(PREFETCH));
+        }
         let info = consumer.info(frame)?;
         let form = frame.header("transformation").map(|name| {
             StompForm::of_subscription(name)

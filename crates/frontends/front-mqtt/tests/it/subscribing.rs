@@ -203,6 +203,26 @@ fn filters_have_limits() {
     );
 }
 
+#[test]
+fn a_packet_with_more_filters_than_configured_closes_the_connection() {
+    let node = &mut harness_with(MqttSettings {
+        mqtt: MqttConfig {
+            max_topic_filters_per_packet: 2,
+            ..MqttConfig::default()
+        },
+        ..MqttSettings::default()
+    });
+    let mut peer = MqttPeer::open(node, clean("a"));
+    assert_eq!(
+        peer.subscribe_all(node, &[("a", 0), ("b", 0)], &[]),
+        "suback 0 0"
+    );
+    assert_eq!(
+        peer.unsubscribe(node, &["a", "b", "c"]),
+        "disconnect 0x97; closed"
+    );
+}
+
 /// Home Assistant subscribes to the topic of each sensor.
 #[test]
 fn a_packet_with_many_filters_is_handled_in_slices() {

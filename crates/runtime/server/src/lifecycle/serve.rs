@@ -3,7 +3,8 @@
 use std::io::{IsTerminal, stdout};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use config::{ListenerName, ServerConfig};
 use engine::copy_marks;
@@ -138,6 +139,11 @@ impl ServingProcess {
         let operated = std::mem::take(&mut self.operated);
         copy_marks::refuse_unfinished(&self.config.data_dir.0)?;
         copy_marks::refuse_shared(&self.config.data_dir.0)?;
+        let delay = self.config.listeners.startup_delay;
+        if let Some(seconds @ 1..) = delay.filter(|_| !self.has_been_ready) {
+            tracing::info!(seconds, "the start waits for listeners.startup_delay");
+            signals.run_interruptible(|| thread::sleep(Duration::from_secs(seconds.into())));
+        }
         let open =
             || Server::open_claimed(lock, &self.config, parts, requests, log, damage, operated);
         let mut server = signals.run_interruptible(open)?;

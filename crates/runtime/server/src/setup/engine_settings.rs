@@ -7,7 +7,7 @@ use broker::node::Retention;
 use broker::timeline::TimelineSettings;
 use broker::topology::TopologyLimits;
 use cluster::ReplicaSettings;
-use config::{AmqpConfig, ClusterConfig, ConfiguredRole, RetentionConfig, ServerConfig};
+use config::{ClusterConfig, ConfiguredRole, RetentionConfig, ServerConfig};
 use engine::EngineSettings;
 use store::ScrubPace;
 
@@ -29,7 +29,7 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
     let cached = config.activemq.cached_bytes_max().unwrap_or(u64::MAX);
     EngineSettings {
         data_dir: config.data_dir.0.clone(),
-        topology_limits: topology_limits(&config.amqp),
+        topology_limits: topology_limits(config),
         retention: retention(&config.retention),
         retention_file_bytes: config.limits.retention_file_bytes.unwrap_or(0),
         garbage_bytes_min: config.compaction.garbage_bytes_min,
@@ -67,13 +67,14 @@ fn replica_settings(config: &ClusterConfig) -> ReplicaSettings {
 }
 
 /// The limits for objects of all protocols.
-fn topology_limits(config: &AmqpConfig) -> TopologyLimits {
+fn topology_limits(config: &ServerConfig) -> TopologyLimits {
     let limits = TopologyLimits::default();
     let set = |limit: usize, default: usize| if limit == 0 { default } else { limit };
     TopologyLimits {
-        namespaces: set(config.vhost_max, limits.namespaces),
-        addresses: set(config.cluster_exchange_limit, limits.addresses),
-        queues: set(config.cluster_queue_limit, limits.queues),
+        namespaces: set(config.amqp.vhost_max, limits.namespaces),
+        addresses: set(config.amqp.cluster_exchange_limit, limits.addresses),
+        queues: set(config.amqp.cluster_queue_limit, limits.queues),
+        policy_name_bytes: config.limits.policy_name_bytes,
         ..limits
     }
 }

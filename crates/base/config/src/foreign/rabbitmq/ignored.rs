@@ -99,27 +99,15 @@ const FULFILLED: &ReasonedKeys = &[
 const REPLACED: &ReasonedKeys = &[
     (
         "Troika's fixed limits for names and definitions apply instead; see docs/reference/limits.md",
-        "policies runtime_parameters.global",
-    ),
-    (
-        "the value is not used, and an answer has at most 64 MB of messages",
-        "management.polling_consumer",
+        "policies.max_definition_size runtime_parameters.global",
     ),
     (
         "the value is not used, and mqtt.max_packet_size limits a packet as a whole",
-        "mqtt.max_topic_filters_per_packet mqtt.max_user_properties_per_packet",
-    ),
-    (
-        "the value is not used, and a subscription may have a prefetch of 65,535",
-        "stomp.max_prefetch_count",
+        "mqtt.max_user_properties_per_packet",
     ),
     (
         "Troika's own limits for a backend apply instead; see docs/reference/login-backends.md",
         "auth_http.pool_size auth_http.max_get_query_size",
-    ),
-    (
-        "the value is not used, and the ports open as soon as the server is ready",
-        "listeners.startup_delay",
     ),
 ];
 

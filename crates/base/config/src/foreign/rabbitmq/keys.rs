@@ -260,6 +260,12 @@ impl<'a> ConfTranslator<'a> {
         }
         let parts: Vec<&str> = key.splitn(3, '.').collect();
         match parts[..] {
+            ["listeners", "startup_delay"] => {
+                self.set_in_range("listeners.startup_delay", number(value)?, line)
+            }
+            ["policies", "max_name_length"] => {
+                self.set_in_range("limits.policy_name_bytes", number(value)?, line)
+            }
             ["listeners", _, ..] => self.take_listener(&key["listeners.".len()..], line),
             ["auth_oauth2", _, ..] => self.take_oauth(line),
             ["management", name, ..] if name.starts_with("oauth_") => self.take_sign_on(line),
@@ -426,6 +432,11 @@ impl<'a> ConfTranslator<'a> {
             true => KeyOutcome::Changed(format!("{ours} is {max}, the most that Troika allows")),
             false => taken,
         })
+    }
+
+    fn set_in_range(&mut self, ours: &'static str, number: i64, line: &ConfLine) -> KeyResult {
+        let range = crate::keys::bounds(ours).expect("the key has a number");
+        self.set_within(ours, number, range, line)
     }
 
     /// A number outside of our range becomes the nearest in it.

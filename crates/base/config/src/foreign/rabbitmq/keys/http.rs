@@ -71,6 +71,10 @@ impl ConfTranslator<'_> {
             "management.http.max_body_size" => {
                 self.set_at_most("http.max_body_size", number(value)?, HttpConfig::BODY_BYTES_MAX as i64, line)
             }
+            "management.polling_consumer.max_messages" => self.set_in_range("http.max_get_count", number(value)?, line),
+            "management.polling_consumer.max_payload_bytes" => {
+                self.set_in_range("http.max_get_bytes", super::limits::bytes(value)?, line)
+            }
             "management.disable_basic_auth" if self.takes_only_tokens() => {
                 Ok(KeyOutcome::Taken("logins.api_backends".into()))
             }

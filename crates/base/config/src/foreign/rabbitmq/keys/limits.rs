@@ -140,7 +140,7 @@ impl ConfTranslator<'_> {
 }
 
 /// Reads `50MB`. As in RabbitMQ, `MB` is a power of ten, and `M`, `Mi` and `MiB` are one of two.
-fn bytes(value: &str) -> Result<i64, String> {
+pub(super) fn bytes(value: &str) -> Result<i64, String> {
     let wrong = || "it must be a size, such as 2GB or 512MiB".to_owned();
     let (number, unit) = value.split_at(value.find(char::is_alphabetic).unwrap_or(value.len()));
     let unit = unit.to_ascii_lowercase();

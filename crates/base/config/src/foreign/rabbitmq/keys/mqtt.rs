@@ -10,7 +10,6 @@ use super::{
     ConfLine, ConfTranslator, GUEST, KeyResult, as_it_is, ignored, is_on, nothing, number, omitted,
     tls,
 };
-use crate::keys::bounds;
 use crate::listeners::check_origins;
 use crate::{CertLoginFrom, CertLoginSanType, ListenHost};
 
@@ -29,7 +28,11 @@ const CHOICES: [&str; 5] = [
     "mqtt.ssl_cert_login",
     "mqtt.ignore_colons_in_username",
 ];
-const NUMBERS: [(&str, &str); 7] = [
+const NUMBERS: [(&str, &str); 8] = [
+    (
+        "mqtt.max_topic_filters_per_packet",
+        "mqtt.max_topic_filters_per_packet",
+    ),
     (
         "mqtt.ssl_cert_login_san_index",
         "mqtt.ssl_cert_login_san_index",
@@ -151,11 +154,6 @@ impl<'a> ConfTranslator<'a> {
         }
     }
 
-    fn set_in_range(&mut self, ours: &'static str, number: i64, line: &ConfLine) -> KeyResult {
-        let range = bounds(ours).expect("the key has a number");
-        self.set_within(ours, number, range, line)
-    }
-
     /// `theirs` are the keys of a name and of its password.
     fn set_mqtt_user(&mut self, theirs: [&str; 2], line: &ConfLine) -> KeyResult {
         let [name, password] = theirs.map(|key| self.value(key).unwrap_or(GUEST).trim_matches('"'));
@@ -254,7 +252,7 @@ mod tests {
             mqtt.prefetch = 0\nmqtt.login_timeout = 0\nmqtt.topic_alias_maximum = 3\nmqtt.sparkplug = true\n\
             mqtt.mailbox_soft_limit = 9\nmqtt.max_packet_size_authenticated = 4096\n\
             mqtt.max_packet_size_unauthenticated = 512\nmqtt.subscription_ttl = 1500\n\
-            mqtt.ssl_cert_client_id_from = subject_alternative_name\n\
+            mqtt.ssl_cert_client_id_from = subject_alternative_name\nmqtt.max_topic_filters_per_packet = 5\n\
             mqtt.ssl_cert_login_san_type = uri\nmqtt.ssl_cert_login_san_index = 1\n\
             web_mqtt.allow_origins.1 = https://shop.example\n\
             mqtt.retained_message_store = rabbit_mqtt_retained_msg_store_noop";
@@ -278,6 +276,7 @@ mod tests {
             max_session_expiry: Some(2),
             prefetch: 65_535,
             topic_alias_maximum: 3,
+            max_topic_filters_per_packet: 5,
             max_pending: 9,
             max_packet_size: Some(4096),
             max_packet_size_unauthenticated: 512,

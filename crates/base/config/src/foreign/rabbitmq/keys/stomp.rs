@@ -44,6 +44,9 @@ impl ConfTranslator<'_> {
                 let max = StompConfig::FRAME_BYTES_MAX as i64;
                 self.set_at_most("stomp.max_frame_size", number(&line.value)?, max, line)
             }
+            ["stomp", "max_prefetch_count"] => {
+                self.set_in_range("stomp.max_prefetch_count", number(&line.value)?, line)
+            }
             ["stomp", "listeners", "tcp", ..] => self.take_plugin_port(PLAIN[0], None, line),
             ["stomp", "listeners", "ssl", ..] => {
                 self.take_plugin_port("listeners.stomps", None, line)
@@ -107,7 +110,8 @@ mod tests {
         let text = "stomp.default_vhost = shop\nstomp.default_user = ann\nstomp.default_pass = 123\n\
             stomp.implicit_connect = true\nstomp.ssl_cert_login = true\nweb_stomp.use_http_auth = true\n\
             stomp.default_topic_exchange = news\nstomp.default_nack_requeue = false\nweb_stomp.ws_frame = binary\n\
-            stomp.hide_server_info = true\nstomp.max_frame_size = 4096\nstomp.login_timeout = 500";
+            stomp.hide_server_info = true\nstomp.max_frame_size = 4096\nstomp.login_timeout = 500\n\
+            stomp.max_prefetch_count = 9";
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("rabbitmq.conf");
         std::fs::write(&path, text).unwrap();
@@ -124,6 +128,7 @@ mod tests {
             default_nack_requeue: false,
             hide_server_info: true,
             max_frame_size: 4096,
+            max_prefetch_count: 9,
             login_timeout: 500,
         };
         assert_eq!(config.stomp, expected);
