@@ -150,6 +150,8 @@ async function start() {
       election_timeout_ms = 10000
       [logins.oauth]
       issuer = "${issuer}"
+      verify_discovered_issuer = false
+      verify_discovered_https = false
       audience = "${AUDIENCE}"
       roles."Broker admins" = "tag:administrator configure:*/* write:*/* read:*/*"
       roles.orders = "configure:%2F/{sub}.* read:%2F/{sub}.*"

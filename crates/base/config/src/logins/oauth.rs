@@ -28,11 +28,10 @@ section! {
         other_issuers: Vec<String>;
         /// The discovery document is at this path below the issuer. The path may have a query.
         discovery_path: Option<String>, unset("that of OpenID Connect");
-        /// A discovery document must name an issuer with `https://` that is the beginning of its own URL.
-        verify_discovered_issuer: bool;
-        /// All endpoints in a discovery document must begin with `https://`, even on this machine or without
-        /// `tls.verify`.
-        verify_discovered_https: bool;
+        /// The discovery document for the keys must name an issuer with `https://` that is the beginning of its URL.
+        verify_discovered_issuer: bool = true;
+        /// All endpoints in that document must begin with `https://`, even on this machine or without `tls.verify`.
+        verify_discovered_https: bool = true;
         /// The provider publishes its signing keys at this URL.
         jwks_uri: Option<String>, unset("discovered");
         /// The console sends a user to this URL to sign on.

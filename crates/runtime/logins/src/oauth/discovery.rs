@@ -33,10 +33,8 @@ pub(super) struct ProviderMetadata {
 
 impl ProviderMetadata {
     fn has_issuer_of(&self, url: &str) -> bool {
-        let issuer = self.issuer.as_deref().map(|it| it.trim_end_matches('/'));
-        let issuer = issuer.filter(|it| it.starts_with("https://"));
-        let rest = issuer.and_then(|it| url.strip_prefix(it));
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        let issuer = self.issuer.as_deref().and_then(https_place);
+        (issuer.zip(https_place(url))).is_some_and(|(issuer, url)| url.starts_with(&issuer))
     }
 
     fn has_only_https(&self) -> bool {
@@ -48,8 +46,20 @@ impl ProviderMetadata {
         ];
         urls.into_iter()
             .flatten()
-            .all(|it| it.starts_with("https://"))
+            .all(|it| https_place(it).is_some())
     }
+}
+
+/// What follows `https://`, with the host in lower case, without the port 443, and with one slash at its end.
+fn https_place(url: &str) -> Option<String> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let host = host
+        .strip_suffix(":443")
+        .unwrap_or(host)
+        .to_ascii_lowercase();
+    let place = format!("{host}/{path}");
+    (scheme.eq_ignore_ascii_case("https")).then(|| format!("{}/", place.trim_end_matches('/')))
 }
 
 pub(super) struct ProviderClient {
@@ -110,15 +120,29 @@ impl ProviderClient {
 
     pub async fn metadata(&self, url: &str) -> Result<ProviderMetadata, String> {
         let document = self.document(url).await?;
-        let metadata: ProviderMetadata =
-            serde_json::from_value(document).map_err(|_| "the discovery document is malformed")?;
+        serde_json::from_value(document).map_err(|_| "the discovery document is malformed".into())
+    }
+
+    /// For the document that names the keys. Tokens of a sign-on are verified with those keys, too.
+    pub async fn verified_metadata(&self, url: &str) -> Result<ProviderMetadata, String> {
+        let metadata = self.metadata(url).await?;
+        let refused = |why: &str, ours: &str, theirs: &str| {
+            format!(
+                "the discovery document {why}; to accept it, set logins.oauth.{ours} to false, or in rabbitmq.conf \
+                 auth_oauth2.discovery.{theirs}"
+            )
+        };
         if self.verifies_issuer && !metadata.has_issuer_of(url) {
-            return Err(
-                "the discovery document has no issuer with https:// that fits its address".into(),
-            );
+            let why = "has no issuer with https:// that is the beginning of its URL";
+            return Err(refused(why, "verify_discovered_issuer", "verify_issuer"));
         }
         if self.verifies_https && !metadata.has_only_https() {
-            return Err("the discovery document has an endpoint without https://".into());
+            let why = "has an endpoint without https://";
+            return Err(refused(
+                why,
+                "verify_discovered_https",
+                "verify_https_endpoints",
+            ));
         }
         Ok(metadata)
     }
@@ -157,6 +181,10 @@ mod tests {
         for (url, fits, has_tls) in [
             ("https://id.example/shop", true, true),
             ("https://id.example/shop/", true, true),
+            ("HTTPS://ID.example:443/shop", true, true),
+            ("https://id.example", true, true),
+            ("https://id.example:8443/shop", false, true),
+            ("https://id.example/Shop", false, true),
             ("https://id.example/sho", false, true),
             ("https://other.example/shop", false, true),
             ("http://id.example/shop", false, false),

@@ -271,7 +271,7 @@ impl PublishedKeys {
 impl KeyPublisher {
     async fn fetch(&self) -> Result<FetchedKeys, String> {
         let metadata = match &self.discovery_url {
-            Some(url) => self.client.metadata(url).await?,
+            Some(url) => self.client.verified_metadata(url).await?,
             None => Default::default(),
         };
         let url = self.jwks_uri.as_ref().or(metadata.jwks_uri.as_ref());

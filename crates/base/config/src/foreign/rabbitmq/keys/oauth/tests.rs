@@ -225,8 +225,8 @@ fn the_checks_of_a_discovery_document_are_taken() {
     let found = translated(
         "auth_oauth2.resource_server_id = rabbitmq
         auth_oauth2.issuer = https://id.example
-        auth_oauth2.discovery.verify_issuer = true
-        auth_oauth2.discovery.verify_https_endpoints = true",
+        auth_oauth2.discovery.verify_issuer = false
+        auth_oauth2.discovery.verify_https_endpoints = false",
     );
-    assert!(found.is_ok_and(|it| it.verify_discovered_issuer && it.verify_discovered_https));
+    assert!(found.is_ok_and(|it| !it.verify_discovered_issuer && !it.verify_discovered_https));
 }
