@@ -20,6 +20,8 @@ pub const CHANGED_MAX: usize = 4096;
 pub const LISTED_MAX: usize = 4096;
 /// The value of a name that begins with this is a position. Its message does not expire while the bookmark exists.
 pub const PIN_PREFIX: &str = "@";
+/// The broker's own, in a quorum queue: it gets no message with a delivery time from this log entry or an earlier one.
+pub const PURGED_UNTIL: &str = "purged";
 
 /// It takes effect as a whole, or is refused. Only new names can exceed a limit.
 #[derive(Clone, PartialEq, Eq, Debug)]

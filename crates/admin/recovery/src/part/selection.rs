@@ -9,6 +9,7 @@ use broker::command_batch::Destination;
 use broker::id::{AddressId, ConsumerGroupId, Durability, PartitionId, ShardId};
 use broker::index_entry::IndexEntry;
 use broker::offsets::{restore_mark, stream_restore_mark};
+use broker::queue_bookmarks::PURGED_UNTIL;
 use broker::record::Record;
 use broker::retained::RetainedSet;
 use broker::streams::StreamTracking;
@@ -339,7 +340,7 @@ impl<'r> PartSelection<'r> {
         let (tracked, others): (Vec<_>, Vec<_>) = (node.queue_bookmarks(id, None))
             .map(|(name, value)| (name.to_string(), value))
             .partition(|(name, _)| StreamTracking::of(name).is_some());
-        if !others.is_empty() {
+        if others.iter().any(|(name, _)| name != PURGED_UNTIL) {
             self.note("the packet identifiers of MQTT's unfinished QoS 2 exchanges");
         }
         let log = node.log_state().queue(id).map(|it| it.log().next().0);

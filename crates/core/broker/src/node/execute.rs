@@ -251,6 +251,7 @@ impl Node {
     ) {
         let messages = self.purge(queue);
         self.take_facts(cx);
+        self.purge_delayed(queue, cx);
         let (by, action) = (Some(session), ReportedAction::Purge);
         self.report_deletion(by, queue, messages, action, cx.effects);
         cx.answer_when_applied(session, token, Ok(CommandAnswer::Purged { messages }));

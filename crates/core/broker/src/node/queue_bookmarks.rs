@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::Node;
 use super::batch_context::BatchContext;
 use super::queues::no_queue;
 use super::unapplied::UnappliedValues;
+use super::{MACHINE_VERSION_SEVENTH, Node};
 use crate::command_batch::DeliveryOutcome;
 use crate::event::CommandAnswer;
-use crate::id::{Durability, Position, QueueId, SessionId, ShardId, Token};
+use crate::id::{Durability, Index, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
 use crate::queue_bookmarks::{
-    BookmarkQuery, BookmarkReply, CHANGED_MAX, LISTED_MAX, NAME_BYTES_MAX, NAMES_MAX,
+    BookmarkQuery, BookmarkReply, CHANGED_MAX, LISTED_MAX, NAME_BYTES_MAX, NAMES_MAX, PURGED_UNTIL,
     QUEUE_BYTES_MAX, QueueBookmarkChange, TOTAL_BYTES_MAX, counted_bytes,
 };
 use crate::refusal::Refusal;
@@ -130,6 +130,23 @@ impl Node {
             own.values.decided(Arc::clone(name), *value);
         }
         cx.fact(ShardId::LOG, Fact::QueueBookmarks(Box::new(change)));
+    }
+
+    /// Drops the messages that wait for their delivery time outside of a quorum queue, when they are due. A search for
+    /// them would read all delayed messages of the server.
+    pub(super) fn purge_delayed(&mut self, queue: QueueId, cx: &mut BatchContext<'_>) {
+        if self.planned.is_quorum_queue(queue)
+            && self.planned.machine_version() >= MACHINE_VERSION_SEVENTH
+        {
+            let entry = self.shards[ShardId::LOG].upcoming();
+            let values = vec![(PURGED_UNTIL.into(), Some(entry.0))];
+            self.log_bookmarks(QueueBookmarkChange { queue, values }, cx);
+        }
+    }
+
+    /// Whether the queue was purged or created after the log entry of a delayed message.
+    pub(super) fn has_purged_delayed(&self, queue: QueueId, stored: Index) -> bool {
+        self.decided_bookmark(queue, PURGED_UNTIL) >= Some(stored.0)
     }
 
     pub(super) fn set_bookmarks(

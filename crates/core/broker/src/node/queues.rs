@@ -60,8 +60,21 @@ impl Node {
             plan.facts.extend(facts);
             inherited = Some((heir, cursors));
         }
+        // Delayed messages can be meant for an earlier queue of the same name.
+        let mut successors = Vec::new();
+        for fact in &plan.facts {
+            if let TopologyFact::QueueSet { id, .. } = fact
+                && self.delayed_messages() > 0
+                && self.planned.queue_by_id(*id).is_none()
+            {
+                successors.push(*id);
+            }
+        }
         let start = context.log_draft().facts.len();
         self.log_facts(plan.facts, author, context);
+        for queue in successors {
+            self.purge_delayed(queue, context);
+        }
         if let Some((group, cursors)) = inherited {
             for (partition, offset) in cursors {
                 self.shards[ShardId::LOG].set_cursor(group, partition, offset);

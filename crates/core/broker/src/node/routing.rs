@@ -4,7 +4,7 @@ use super::Node;
 use super::deduplication::MessageKeys;
 use crate::command_batch::{Destination, MessageCopies};
 use crate::event::Records;
-use crate::id::{AddressId, Millis, PartitionId, QueueId};
+use crate::id::{AddressId, Index, Millis, PartitionId, QueueId};
 use crate::properties::Released;
 use crate::record::{Envelope, Record};
 use crate::topology::{Address, AddressVisit, Hold};
@@ -189,10 +189,11 @@ impl Node {
         }
     }
 
-    /// Those of its [queues](Envelope::due_queues) that exist, and have not received the message before.
+    /// Those of its [queues](Envelope::due_queues) that exist, were not purged since the log entry `stored`, and
+    /// have not received the message before.
     pub(super) fn route_to_due_queues(
         &mut self,
-        record: &Record<'_>,
+        (record, stored): (&Record<'_>, Index),
         now: Millis,
         records: &dyn Records,
     ) -> RepublishTargets {
@@ -203,6 +204,7 @@ impl Node {
             for name in envelope.due_queue_names() {
                 if let Some(id) = names.queue(name).map(|queue| queue.id)
                     && self.planned.is_quorum_queue(id)
+                    && !self.has_purged_delayed(id, stored)
                     && !self.find_key(id, properties, (envelope.expires, now), &mut targets.found)
                 {
                     targets.destinations.push(Destination::Queue(id));

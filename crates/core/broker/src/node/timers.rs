@@ -369,7 +369,7 @@ impl Node {
                 None if self.is_name_taken(&record.envelope, due.index) => {
                     self.count_drops(DropReason::DelayedUnroutable, 1);
                 }
-                None => self.route_due(&record, now, records),
+                None => self.route_due((&record, due.index), now, records),
             }
         }
         self.recorder.end_subject();
@@ -408,11 +408,20 @@ impl Node {
     }
 
     /// Routes a message that is due.
-    fn route_due(&mut self, record: &Record<'_>, now: Millis, records: &dyn Records) {
+    fn route_due(
+        &mut self,
+        (record, stored): (&Record<'_>, Index),
+        now: Millis,
+        records: &dyn Records,
+    ) {
         let mut envelope = record.envelope.clone();
         envelope.received = now;
         let targets = if envelope.due_queues.take().is_some() {
-            self.route_to_due_queues(record, now, records)
+            let targets = self.route_to_due_queues((record, stored), now, records);
+            if targets.is_empty() && !targets.found.is_duplicate() {
+                return self.count_drops(DropReason::Purged, 1);
+            }
+            targets
         } else if let Some(queue) = self.queue_of_redelivery(&envelope) {
             self.route_to(queue, &envelope, record.native, records)
         } else {
