@@ -440,6 +440,29 @@ async fn a_reload_keeps_the_keys_of_a_provider_that_is_down() {
 }
 
 #[tokio::test]
+async fn a_discovery_document_without_its_issuer_is_refused_by_default() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let issuer = format!("http://{}", listener.local_addr().unwrap());
+    let provider = TestProvider {
+        keys: Some(json!([])),
+        requests: 0,
+    };
+    tokio::spawn(serve(listener, Arc::new(Mutex::new(provider))));
+    let unchecked = json!({"issuer": issuer, "verify_discovered_issuer": false});
+    for (config, expected) in [
+        (
+            json!({"issuer": issuer}),
+            "set logins.oauth.verify_discovered_issuer to false",
+        ),
+        (unchecked, "has no jwks_uri"),
+    ] {
+        let token = TestKey::new().token("k", json!({}));
+        let found = outcome(&backend(&settings(config)), &token).await;
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[tokio::test]
 async fn the_address_of_the_keys_may_redirect_a_few_times() {
     let (key, listener) = (
         TestKey::new(),
