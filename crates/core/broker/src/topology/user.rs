@@ -129,6 +129,11 @@ impl UserSpec {
 
 /// Planning.
 impl Topology {
+    /// Whether all members can check such a hash.
+    pub fn check_pbkdf2(&self) -> Result<(), Refusal> {
+        self.require_version(MACHINE_VERSION_SEVENTH, "a PBKDF2 hash")
+    }
+
     pub(super) fn plan_set_user(&self, spec: &UserSpec) -> Result<TopologyPlan, Refusal> {
         let known = self.user(&spec.name);
         if known.is_none() {
@@ -146,7 +151,7 @@ impl Topology {
             self.require_version(MACHINE_VERSION_SEVENTH, "a user's home")?;
         }
         if spec.password_hash.starts_with("pbkdf2$") {
-            self.require_version(MACHINE_VERSION_SEVENTH, "a PBKDF2 hash")?;
+            self.check_pbkdf2()?;
         }
         let answer = TopologyAnswer::UserSet {
             created: known.is_none(),

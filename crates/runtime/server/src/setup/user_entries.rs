@@ -227,6 +227,7 @@ impl UserEntries<'_> {
         let mut initial_names = Vec::new();
         for entry in &self.config.users {
             let name = &entry.name;
+            let entry = &self.storable(entry, changes);
             let values = match owned
                 .get(name)
                 .or(before.get(name).filter(|_| entry.initial))
@@ -257,6 +258,34 @@ impl UserEntries<'_> {
         Ok(())
     }
 
+    /// The entry with the stored password in place of a hash that the cluster cannot take yet. A refusal would keep
+    /// all other users and settings out, too.
+    fn storable(&self, entry: &UserConfig, changes: &mut UserChanges) -> UserConfig {
+        let mut storable = entry.clone();
+        if let Some(PasswordConfig::Hash(hash)) = &entry.password
+            && PasswordHashing::Pbkdf2.is_used_by(hash)
+            && let Err(refusal) = self.topology.check_pbkdf2()
+        {
+            let name = &entry.name;
+            changes.warn(format!(
+                "user {name} does not get the password in the settings: {refusal}; then run `troika cluster \
+                 apply-config`"
+            ));
+            let known = self.topology.user(name).filter(|it| !is_built_in(it));
+            storable.password = known.map(|it| PasswordConfig::Hash(it.password_hash.to_string()));
+        }
+        storable
+    }
+
+    fn hashing(&self) -> PasswordHashing {
+        match self.config.access.password_hashing {
+            PasswordHashing::Pbkdf2 if self.topology.check_pbkdf2().is_err() => {
+                PasswordHashing::Argon2id
+            }
+            configured => configured,
+        }
+    }
+
     /// The user whose entry has got another name, unless a command has given it other credentials.
     fn renamed<'r>(&self, before: &'r EntryRecord) -> Option<&'r str> {
         let listed = Vec::from_iter(before.iter().filter(|(_, values)| values.is_listed));
@@ -274,7 +303,7 @@ impl UserEntries<'_> {
         applied: &EntryValues,
         changes: &mut UserChanges,
     ) -> Result<EntryValues, ServerError> {
-        let values = EntryValues::of(entry, applied, self.config.access.password_hashing)?;
+        let values = EntryValues::of(entry, applied, self.hashing())?;
         // The same password gets another hash if `access.password_hashing` has changed.
         let has_new_hash = values.password_hash != applied.password_hash;
         let has_new_password = has_new_hash && !is_password_of(entry, &applied.password_hash);
@@ -426,7 +455,7 @@ impl UserEntries<'_> {
                 .unwrap_or_default(),
             ..EntryValues::default()
         };
-        let values = EntryValues::of(entry, &stored, self.config.access.password_hashing)?;
+        let values = EntryValues::of(entry, &stored, self.hashing())?;
         let is_wanted = match own {
             Some(known) if known.origin == UserOrigin::Configuration => {
                 self.take_over(entry, &values, known, changes);

@@ -589,3 +589,34 @@ fn a_start_undoes_no_command_for_the_default_vhost() {
     server.start(&stream);
     assert_eq!(shop(&server), None);
 }
+
+#[test]
+fn a_hash_that_the_cluster_cannot_take_yet_keeps_no_other_user_out() {
+    let hash = format!("pbkdf2${}${}", "A".repeat(22), "A".repeat(43));
+    let text = format!(
+        "access.password_hashing = 'sha256'\n\
+         users = [{{ name = 'new', password_hash = '{hash}' }}, {{ name = 'app', password = 'one' }}]"
+    );
+    let mut config = ServerConfig::parse("troika.toml".as_ref(), &text, [], []).unwrap();
+    let mut server = Installation::new("");
+    for (version, expected) in [(6, ""), (7, &*hash)] {
+        server.topology.set_machine_version(version);
+        let changes = users::changes(&server.topology, &config, UserHistory::NONE).unwrap();
+        let changes = changes.in_order(&server.topology);
+        let Ok(results) = ApplyChanges::apply(&mut server.topology, changes);
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
+        assert_eq!(
+            &*server.topology.user("new").unwrap().password_hash,
+            expected
+        );
+        assert!(password::verify(
+            b"one",
+            &server.topology.user("app").unwrap().password_hash
+        ));
+    }
+    config.access.password_hashing = PasswordHashing::Pbkdf2;
+    let mut server = Installation::new("");
+    server.topology.set_machine_version(6);
+    let changes = users::changes(&server.topology, &config, UserHistory::NONE).unwrap();
+    try_out(&mut server.topology, changes.users).unwrap();
+}
