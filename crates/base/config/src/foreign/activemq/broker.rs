@@ -2,7 +2,7 @@
 
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Count, Flag};
-use super::translator::{XmlTranslator, parts};
+use super::translator::{XmlTranslator, qualified_parts};
 use crate::activemq::{ADVISORY, fits_broker_name, has_wildcard};
 use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, Taken};
 use crate::foreign::java_options::JMX_PORT;
@@ -117,35 +117,46 @@ impl XmlTranslator<'_> {
     }
 
     fn read_destinations(&mut self, broker: &XmlElement) {
+        let key_of = |kind: &str| match kind {
+            "queue" => Some("activemq.queues"),
+            "topic" => Some("activemq.topics"),
+            _ => None,
+        };
         for destination in broker.inside("destinations") {
-            let key = match &*destination.name {
-                "queue" => "activemq.queues",
-                "topic" => "activemq.topics",
-                _ => continue,
+            let Some(key) = key_of(&destination.name) else {
+                continue;
             };
             destination.take(key);
-            if let Some(names) = self.physical_name(destination, key) {
-                let is_advisory =
-                    |name: &&str| destination.name == "topic" && name.starts_with(ADVISORY);
-                let (advisories, names): (Vec<_>, Vec<_>) = parts(&names).partition(is_advisory);
-                let (patterns, names): (Vec<_>, Vec<_>) =
-                    names.into_iter().partition(|it| has_wildcard(it));
-                if !patterns.is_empty() {
-                    let why = format!(
-                        "{UNNOTICED}a name with a wildcard is no destination; the others are created"
-                    );
-                    destination.mark_attributes("physicalName", &Changed(why));
-                } else if names.is_empty() && !advisories.is_empty() {
-                    destination
-                        .ignore("advisory topics need no declaration, and no right to create them");
-                }
-                self.append(key, names, destination);
+            let all = self.physical_names(destination, key).into_iter();
+            let (advisories, names): (Vec<_>, Vec<_>) =
+                all.partition(|(kind, name)| *kind == "topic" && name.starts_with(ADVISORY));
+            let (patterns, names): (Vec<_>, Vec<_>) =
+                names.into_iter().partition(|(_, name)| has_wildcard(name));
+            if !patterns.is_empty() {
+                let why = format!(
+                    "{UNNOTICED}a name with a wildcard is no destination; the others are created"
+                );
+                destination.mark_attributes("physicalName", &Changed(why));
+            } else if names.is_empty() && !advisories.is_empty() {
+                destination
+                    .ignore("advisory topics need no declaration, and no right to create them");
+            }
+            for (kind, name) in names {
+                self.append(key_of(kind).unwrap_or(key), [name], destination);
             }
         }
     }
 
-    /// Of a `<queue>` or `<topic>`.
-    pub(super) fn physical_name(&self, destination: &XmlElement, ours: &str) -> Option<String> {
-        self.required(destination, "physicalName", ours)
+    /// The kind and the name of each destination that a `<queue>` or `<topic>` stands for. Options after a `?` are for
+    /// the clients that use such an object, so a broker has no use for them.
+    pub(super) fn physical_names<'e>(
+        &self,
+        destination: &'e XmlElement,
+        ours: &str,
+    ) -> Vec<(&'e str, String)> {
+        let text = self.required(destination, "physicalName", ours);
+        let text = text.unwrap_or_default();
+        let list = text.split('?').next().unwrap_or_default();
+        qualified_parts(&destination.name, list).collect()
     }
 }

@@ -3,8 +3,8 @@
 use toml::Table;
 
 use super::element::{CONTAINER, XmlElement};
+use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
-use super::translator::{XmlTranslator, parts};
 use crate::foreign::KeyOutcome::Changed;
 
 const VIRTUAL_TOPICS: &str = "activemq.virtual_topics";
@@ -87,9 +87,8 @@ impl XmlTranslator<'_> {
             match &*target.name {
                 "queue" | "topic" => {
                     target.take(COMPOSITES);
-                    let names = self.physical_name(target, COMPOSITES).unwrap_or_default();
-                    let names = parts(&names).map(|name| (&*target.name, name.to_owned()));
-                    targets.extend(self.for_each_pattern(target, names.collect(), &Table::new()));
+                    let names = self.physical_names(target, COMPOSITES);
+                    targets.extend(self.for_each_pattern(target, names, &Table::new()));
                 }
                 "filteredDestination" => {
                     let filter = self.table(target, &[("selector", Text)], COMPOSITES);

@@ -4,7 +4,7 @@ use toml::Table;
 
 use super::element::{USUAL, XmlElement};
 use super::translator::XmlType::{self, Count, Flag, Signed, Text};
-use super::translator::{XmlTranslator, parts, snake_case};
+use super::translator::{XmlTranslator, qualified_parts, snake_case};
 use crate::activemq::NetworkUri;
 use crate::foreign::KeyOutcome::{Changed, Refused, WithoutEffect};
 
@@ -141,13 +141,14 @@ impl XmlTranslator<'_> {
                 if matches!(kind, "queue" | "topic") {
                     destination.take(CONNECTORS);
                     let names = self
-                        .physical_name(destination, CONNECTORS)
+                        .required(destination, "physicalName", CONNECTORS)
                         .unwrap_or_default();
                     if names.contains('?') {
                         destination
                             .refuse("Troika has no options of a destination, such as forceDurable");
                     }
-                    entries.extend(parts(&names).map(|name| format!("{kind}://{name}")));
+                    let names = qualified_parts(kind, &names);
+                    entries.extend(names.map(|(kind, name)| format!("{kind}://{name}")));
                 }
             }
             if !entries.is_empty() {

@@ -263,7 +263,7 @@ impl XmlTranslator<'_> {
         for target in chosen.inside("deadLetterQueue") {
             if target.name == "queue" {
                 target.take(POLICIES);
-                queue = self.physical_name(target, POLICIES);
+                queue = self.required(target, "physicalName", POLICIES);
             }
         }
         if let Some(name) = queue {

@@ -80,6 +80,18 @@ pub(super) fn parts(list: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| !part.is_empty())
 }
 
+/// The destinations of a list, each with its kind: `queue` or `topic`. A prefix such as `topic://` overrides `usual`.
+pub(super) fn qualified_parts<'k>(
+    usual: &'k str,
+    list: &str,
+) -> impl Iterator<Item = (&'k str, String)> {
+    parts(list).map(move |part| match part.split_once("://") {
+        Some(("queue", name)) => ("queue", name.to_owned()),
+        Some(("topic", name)) => ("topic", name.to_owned()),
+        Some(_) | None => (usual, part.to_owned()),
+    })
+}
+
 pub(super) struct XmlTranslator<'a> {
     pub settings: TranslatedSettings,
     pub placeholders: Placeholders<'a>,
@@ -190,11 +202,7 @@ impl<'a> XmlTranslator<'a> {
             if parts(&list).next().is_none() {
                 element.mark_attributes(kind, &KeyOutcome::Refused("it is empty".into()));
             }
-            patterns.extend(parts(&list).map(|part| match part.split_once("://") {
-                Some(("queue", name)) => ("queue", name.to_owned()),
-                Some(("topic", name)) => ("topic", name.to_owned()),
-                Some(_) | None => (kind, part.to_owned()),
-            }));
+            patterns.extend(qualified_parts(kind, &list));
         }
         if element.attribute("queue").is_some() && element.attribute("topic").is_some() {
             element.refuse("it must have either queue or topic");

@@ -343,6 +343,24 @@ fn advisory_topics_and_patterns_need_no_declaration() {
 }
 
 #[test]
+fn a_physical_name_may_have_prefixes_and_options() {
+    let names = "<queue physicalName='queue://a'/><queue physicalName='b, topic://c?consumer.exclusive=true'/>";
+    let xml = format!(
+        "<broker><destinations>{names}</destinations><destinationInterceptors><virtualDestinationInterceptor>\
+         <virtualDestinations><compositeQueue name='all'><forwardTo>{names}</forwardTo></compositeQueue>\
+         </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors></broker>"
+    );
+    let found = config(&xml, &[]).activemq;
+    assert_eq!(found.queues, ["a", "b"]);
+    assert_eq!(found.topics, ["c"]);
+    let targets = found.composite_destinations[0].forward_to.iter();
+    assert_eq!(
+        Vec::from_iter(targets.map(|it| (it.queue.as_deref(), it.topic.as_deref()))),
+        [(Some("a"), None), (Some("b"), None), (None, Some("c"))]
+    );
+}
+
+#[test]
 fn xa_branches_are_their_users_own_as_in_the_release_of_the_folder() {
     let newer = [("clientids.properties", "")];
     for (attribute, files, expected) in [
