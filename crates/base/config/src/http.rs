@@ -26,6 +26,8 @@ section! {
         /// At ActiveMQ's HTTP API, the login `user`/`user` counts as that of the default user `admin`, as long as
         /// `admin` has its default password and `user` does not exist.
         activemq_shipped_user: bool;
+        /// The default user `guest` may use ActiveMQ's HTTP API with its default password.
+        activemq_default_guest: bool = true;
         /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.
         metrics_per_object: bool;
         /// Each sample at `listeners.rocketmq_metrics` also has these labels: `{ zone = "east" }`.

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::control::{done, json};
 use crate::holding_consumer::HoldingConsumer;
-use crate::http::{Reply, send, start_at};
+use crate::http::{GUEST, Reply, send, start_at};
 use crate::released_members::until;
 use crate::tenants::await_limit;
 use crate::users::done_with_password;
@@ -55,7 +55,7 @@ fn a_request_without_credentials_or_of_user_is_the_default_admin_only_while_that
     let dir = tempfile::tempdir().unwrap();
     fs::write(
         dir.path().join("troika.toml"),
-        "http.activemq_login_optional = true\nhttp.activemq_shipped_user = true",
+        "http = { activemq_login_optional = true, activemq_shipped_user = true, activemq_default_guest = false }",
     )
     .unwrap();
     let (_server, api) = start_at(dir.path(), "activemq_api");
@@ -67,7 +67,9 @@ fn a_request_without_credentials_or_of_user_is_the_default_admin_only_while_that
     };
     // A request for another host counts as one from another machine.
     assert_eq!([status("localhost"), status("broker")], [200, 401]);
-    assert_eq!(get(api, WRONG, "/api/jolokia/version", ORIGIN).status, 401);
+    for login in [WRONG, GUEST] {
+        assert_eq!(get(api, login, "/api/jolokia/version", ORIGIN).status, 401);
+    }
     let of_user = || get(api, "dXNlcjp1c2Vy", "/api/jolokia/version", ORIGIN).status;
     assert_eq!(of_user(), 200);
     done(dir.path(), "user delete admin");

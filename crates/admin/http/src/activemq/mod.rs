@@ -8,8 +8,8 @@
 //! - [`text_message`]: makes messages for both.
 //! - [`session`]: an OpenWire connection of the user, for all that changes something.
 //!
-//! Every user of the node may use it, unless `http.activemq_only_users` is off. Jolokia also needs a tag, as the
-//! management API does.
+//! Every user of the node may use it, unless `http.activemq_only_users` or `http.activemq_default_guest` is off.
+//! Jolokia also needs a tag, as the management API does.
 
 mod console_lists;
 mod console_pages;
@@ -190,7 +190,11 @@ impl ActivemqSite {
             let has = |tag| login.identity.has_tag(tag);
             let is_of_broker =
                 has(ACTIVEMQ_ONLY_TAG) && !has(HTTP_ONLY_TAG) && !login.is_management();
-            if is_of_broker && !node.http.activemq_only_users {
+            let is_default_guest =
+                || login.name == "guest" && topology.user("guest").is_some_and(|it| is_built_in(it));
+            if (is_of_broker && !node.http.activemq_only_users)
+                || (!node.http.activemq_default_guest && is_default_guest())
+            {
                 return Err(ApiError::wrong_credentials());
             }
             let memory = node.memory.of_request(login.identity.id(), &topology);

@@ -26,6 +26,7 @@ const REALM_FILE: &str = "jetty-realm.properties";
 pub(super) const BROKER_USERS: &str = "http.activemq_only_users";
 const NO_LOGIN: &str = "http.activemq_login_optional";
 const SHIPPED_USER: &str = "http.activemq_shipped_user";
+const DEFAULT_GUEST: &str = "http.activemq_default_guest";
 const ADD_USER: &str = "add an operator with `troika user add --tags administrator`";
 const DEFAULT_PASSWORDS: &str =
     "a password that is its user's name works only from this machine; change it";
@@ -93,13 +94,15 @@ impl XmlTranslator<'_> {
         {
             let has_role = |roles| constraints.iter().any(|wanted| passes(roles, wanted));
             let uses_jolokia = |roles| console.jolokia_roles.iter().all(|it| passes(roles, it));
-            let mut known = vec!["admin", "guest"];
-            if users
-                .get("user")
-                .is_some_and(|(_, roles)| has_role(roles) && uses_jolokia(roles))
-            {
-                self.settings.set(SHIPPED_USER, true.into(), &console.place);
-                known.push("user");
+            let mut known = vec!["admin"];
+            for (name, key) in [("user", SHIPPED_USER), ("guest", DEFAULT_GUEST)] {
+                if users
+                    .get(name)
+                    .is_some_and(|(_, roles)| has_role(roles) && uses_jolokia(roles))
+                {
+                    self.settings.set(key, true.into(), &console.place);
+                    known.push(name);
+                }
             }
             let others = users
                 .iter()
@@ -197,6 +200,14 @@ impl XmlTranslator<'_> {
         };
         self.settings
             .note(&console.place, "the API of the web console", outcome);
+    }
+
+    /// The default users stand in for the realm, but `guest` is RabbitMQ's. Must follow all that admits it.
+    pub(super) fn refuse_default_guest(&mut self, place: &str) {
+        let decided = [DEFAULT_GUEST, NO_LOGIN, "access.default_users"];
+        if decided.iter().all(|key| self.settings.get(key).is_none()) {
+            self.settings.set(DEFAULT_GUEST, false.into(), place);
+        }
     }
 
     fn admit_without_login(&mut self, console: &JettyConsole) -> KeyOutcome {

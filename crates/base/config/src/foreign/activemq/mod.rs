@@ -115,6 +115,7 @@ pub fn translate(
     let (documents, of_jetty) = translator.with_imports(root);
     translator.read_beans(&documents);
     translator.read_console(&documents, &of_jetty);
+    translator.refuse_default_guest(&documents[0].place);
     translator.read_own_properties();
     translator.note_start_options();
     translator

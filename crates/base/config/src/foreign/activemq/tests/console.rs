@@ -84,6 +84,21 @@ fn each_user_of_a_realm_with_default_passwords_logs_in_or_is_named() {
 }
 
 #[test]
+fn guest_may_use_the_api_only_if_the_realm_has_it() {
+    let jetty = format!("<beans>{REALM}</beans>");
+    for (further, expected) in [
+        ("", false),
+        ("guest: guest, other", false),
+        ("guest: guest, user", true),
+    ] {
+        let realm = format!("admin: admin, admin\n{further}");
+        let found = config(XML, &[("jetty.xml", &jetty), ("realm", &realm)]);
+        assert_eq!(found.http.activemq_default_guest, expected, "{further}");
+    }
+    assert!(!config(XML, &[]).http.activemq_default_guest);
+}
+
+#[test]
 fn beside_a_plugin_the_realm_has_users_of_its_own() {
     let (secured, jetty) = (
         XML.replace("<broker/>", &with_plugins(ANN)),
