@@ -197,9 +197,12 @@ impl HttpService {
                     && context.config.listeners.is_opened_by_trust(port.name);
                 let node = is_for_trusted.then(|| Arc::clone(&api.node));
                 let site = Arc::new(site);
+                let networks = config.activemq_networks.clone();
+                let networks = networks.filter(|_| port.name == ListenerName::ActivemqApi);
                 let site_for = move |remote| match node
                     .as_ref()
                     .and_then(|it| it.logins.refuse_untrusted(remote))
+                    .or_else(|| activemq::refuse_unlisted(networks.as_deref()?, remote))
                 {
                     Some(reason) => Arc::new(PortSite::plain(
                         Router::new().fallback((StatusCode::FORBIDDEN, reason)),

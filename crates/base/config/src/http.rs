@@ -9,6 +9,7 @@ use settings::{Kind, Setting, list, section};
 
 use super::ConfigError;
 use super::listeners::check_origins;
+use super::networks::Network;
 
 section! {
     pub struct HttpConfig {
@@ -28,6 +29,9 @@ section! {
         activemq_shipped_user: bool;
         /// The default user `guest` may use ActiveMQ's HTTP API with its default password.
         activemq_default_guest: bool = true;
+        /// The port `listeners.activemq_api` serves only this machine and these networks.
+        #[serde(with = "list::optional")]
+        activemq_networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("all");
         /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.
         metrics_per_object: bool;
         /// Each sample at `listeners.rocketmq_metrics` also has these labels: `{ zone = "east" }`.

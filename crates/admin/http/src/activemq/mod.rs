@@ -23,6 +23,7 @@ mod session;
 mod subscribers;
 mod text_message;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -38,6 +39,7 @@ use broker::id::NamespaceId;
 use broker::limits_met::Limit;
 use broker::topology::Topology;
 use config::activemq::{ACTIVEMQ_ONLY_TAG, HTTP_ONLY_TAG};
+use config::networks::Network;
 use control::queries;
 use gateway::access::ADMINISTRATOR;
 use gateway::frontend::Protocol;
@@ -69,6 +71,13 @@ pub(super) fn has_path(path: &str) -> bool {
     let roots = ["/admin", "/api/jolokia", "/api/message", "/index.html"];
     let mut rests = roots.iter().filter_map(|root| path.strip_prefix(root));
     rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Why the port does not serve a peer, if `http.activemq_networks` has these networks.
+pub(super) fn refuse_unlisted(networks: &[Network], remote: SocketAddr) -> Option<String> {
+    let address = remote.ip().to_canonical();
+    let is_listed = address.is_loopback() || networks.iter().any(|it| it.contains(address));
+    (!is_listed).then(|| format!("{address} is not in http.activemq_networks\n"))
 }
 
 /// What all requests share.
@@ -190,8 +199,9 @@ impl ActivemqSite {
             let has = |tag| login.identity.has_tag(tag);
             let is_of_broker =
                 has(ACTIVEMQ_ONLY_TAG) && !has(HTTP_ONLY_TAG) && !login.is_management();
-            let is_default_guest =
-                || login.name == "guest" && topology.user("guest").is_some_and(|it| is_built_in(it));
+            let is_default_guest = || {
+                login.name == "guest" && topology.user("guest").is_some_and(|it| is_built_in(it))
+            };
             if (is_of_broker && !node.http.activemq_only_users)
                 || (!node.http.activemq_default_guest && is_default_guest())
             {
@@ -288,6 +298,19 @@ fn hides_page(headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_of_networks_admits_these_and_this_machine() {
+        let networks = ["172.16.0.0/12".parse().unwrap()];
+        let peers = [
+            "172.18.0.2:1",
+            "[::ffff:172.18.0.2]:1",
+            "[::1]:1",
+            "10.0.0.2:1",
+        ];
+        let refused = peers.map(|it| refuse_unlisted(&networks, it.parse().unwrap()).is_some());
+        assert_eq!(refused, [false, false, false, true]);
+    }
 
     #[test]
     fn a_browser_may_not_ask_for_another_site() {

@@ -13,6 +13,7 @@ use crate::foreign::catalog::USUAL;
 use crate::{FurtherPort, ListenHost, ListenerName, ListenersConfig};
 
 const API_PORT: &str = "listeners.activemq_api";
+const NETWORKS: &str = "http.activemq_networks";
 pub(super) const HOST_KEY: &str = "the host of the web console";
 pub(super) const USERS_KEY: &str = "the realm of the web console";
 
@@ -77,19 +78,26 @@ impl XmlTranslator<'_> {
     /// Must follow the port and the realm. The port always stays open for this machine.
     fn take_host(&mut self, console: &JettyConsole) {
         let place = &console.place;
-        let host = console
-            .host
-            .as_deref()
-            .filter(|_| !console.is_local() || console.lists_others);
-        let Some(host) = host else { return };
+        let others = console.addresses.others();
+        let lists_nobody = others.as_ref().is_some_and(Vec::is_empty);
+        let host = console.host.as_deref();
+        let Some(host) = host.filter(|_| !console.has_local_host() && !lists_nobody) else {
+            return;
+        };
+        if let Some(others) = others {
+            let others = others.iter().map(|it| Value::from(it.to_string()));
+            self.settings.append(NETWORKS, others, place);
+            let key = "the addresses of the web console";
+            self.settings.note(place, key, Taken(NETWORKS.into()));
+        }
         let api = ListenerName::ActivemqApi.as_str();
         let remedy = |why: &str| {
             Omitted(format!(
                 "{why}, so the port is for this machine; {BIND}.{api} opens it"
             ))
         };
-        let outcome = if console.has_address_list {
-            remedy("Troika has no list of addresses for the console")
+        let outcome = if console.addresses.is_local() {
+            remedy("Troika reads only one InetAccessHandler that includes addresses or networks")
         } else if self.has_security_plugin && self.settings.get(BROKER_USERS).is_none() {
             remedy("the console's users are unknown")
         } else if !console.is_restricted() {

@@ -20,6 +20,13 @@ impl XmlSurroundings<'static> {
     };
 }
 
+impl XmlSurroundings<'_> {
+    /// Whether the files are in a container of Troika's image.
+    pub(super) fn is_in_image(&self) -> bool {
+        (self.variable)(crate::image::IMAGE_VARIABLE).is_some()
+    }
+}
+
 /// The folders that ActiveMQ's start script defines.
 pub(super) struct ActivemqFolders {
     /// That of the file.

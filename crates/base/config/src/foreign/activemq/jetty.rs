@@ -2,12 +2,15 @@
 //! Jetty's own files from 6.3 on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
+use super::address_list::JettyAddressList;
 use super::console::tls_options;
 use super::element::XmlElement;
 use super::translator::{XmlTranslator, XmlType, parts};
 use crate::ListenHost;
 use crate::foreign::KeyOutcome::Refused;
+use crate::foreign::java_options::JavaProperty;
 use crate::spelling::mistyped;
 
 /// The name of the element that stands for an imported file that does not exist.
@@ -42,10 +45,7 @@ pub(super) struct JettyConsole {
     pub needs_tls: bool,
     /// Its address, which is empty for all. `None`: the files do not say.
     pub host: Option<String>,
-    /// A list of addresses keeps some machines out.
-    pub has_address_list: bool,
-    /// That list names another machine.
-    pub lists_others: bool,
+    pub addresses: JettyAddressList,
     /// `None`: the files do not say.
     pub realm: Option<JettyRealm>,
     /// The roles of each constraint that needs a login.
@@ -57,32 +57,19 @@ pub(super) struct JettyConsole {
 }
 
 impl JettyConsole {
-    /// Whether its host or a list of addresses keeps some machines out.
+    /// Whether its port must not listen at all addresses.
     pub fn is_restricted(&self) -> bool {
-        self.has_address_list || self.host.as_deref().is_some_and(|it| !is_open_host(it))
+        self.addresses.is_local() || self.host.as_deref().is_some_and(|it| !is_open_host(it))
+    }
+
+    pub fn has_local_host(&self) -> bool {
+        let host = self.host.as_deref().unwrap_or_default().trim();
+        host.parse::<ListenHost>().is_ok_and(|it| it.is_loopback())
     }
 
     /// Whether Troika lets only this machine use it.
     pub fn is_local(&self) -> bool {
-        let host = self
-            .host
-            .as_deref()
-            .and_then(|it| it.trim().parse::<ListenHost>().ok());
-        self.has_address_list || host.is_some_and(|it| it.is_loopback())
-    }
-
-    fn add_address_list(&mut self, handler: &XmlElement) {
-        let is_other = |text: &str| {
-            let text = text.trim();
-            text.starts_with(|c: char| c.is_ascii_digit())
-                && text.contains('.')
-                && !text.starts_with("127.")
-        };
-        let names_other = |part: &XmlElement| {
-            is_other(&part.text) || part.attributes.iter().any(|it| is_other(&it.value))
-        };
-        self.has_address_list = true;
-        self.lists_others |= handler.descendants().into_iter().any(names_other);
+        self.addresses.is_local() || self.has_local_host()
     }
 }
 
@@ -132,6 +119,9 @@ impl XmlTranslator<'_> {
             place: roots[0].place.clone(),
             ..JettyConsole::default()
         };
+        if all.iter().all(|it| it.name != ABSENT) {
+            self.add_host_of_image();
+        }
         match all
             .iter()
             .find(|it| it.name == "jettyServerBean" || it.name == ABSENT)
@@ -140,6 +130,19 @@ impl XmlTranslator<'_> {
             None => self.read_jetty_beans(&all, &mut console),
         }
         console
+    }
+
+    /// Apache's image has `-Djetty.host=0.0.0.0` in `ACTIVEMQ_OPTS`, unless a container sets that variable.
+    fn add_host_of_image(&mut self) {
+        let surroundings = self.surroundings;
+        if surroundings.is_in_image()
+            && self.folders.conf == Path::new("/opt/apache-activemq/conf")
+            && (surroundings.variable)("ACTIVEMQ_OPTS").is_none()
+        {
+            let (value, place) = ("0.0.0.0".into(), "the image".into());
+            let entry = self.placeholders.of_system.entry("jetty.host".into());
+            entry.or_insert(JavaProperty { value, place });
+        }
     }
 
     /// `None` if it is missing, refused, or an expression that repeats the bean `jettyPort`.
@@ -239,9 +242,7 @@ impl XmlTranslator<'_> {
         console.needs_tls = !secure.is_empty() && (plain.is_empty() || all.iter().any(redirects));
         let host = of(if console.needs_tls { &secure } else { &plain }, "host");
         console.host = Some(host.unwrap_or_default().0);
-        for handler in all.iter().filter(|it| class(it).ends_with("AccessHandler")) {
-            console.add_address_list(handler);
-        }
+        console.addresses.read(all);
         console.plain_port = of(&plain, "port");
         if !secure.is_empty() {
             let mut https = JettyHttps {
@@ -351,8 +352,8 @@ impl XmlTranslator<'_> {
         {
             match self.read_optional(&files.join(name)) {
                 Ok(Some(document)) => read_configure(&document, console),
-                // As shipped, it admits this machine alone.
-                Ok(None) => console.has_address_list |= name.contains("security"),
+                Ok(None) if name.contains("security") => console.addresses.add_shipped(),
+                Ok(None) => {}
                 Err(why) => self.settings.note(&place, name, Refused(why)),
             }
         }
@@ -373,13 +374,14 @@ fn jolokia_constraint<'e>(all: &[&'e XmlElement]) -> Option<&'e str> {
 
 /// One of Jetty's own files.
 fn read_configure(document: &XmlElement, console: &mut JettyConsole) {
-    for element in document.descendants() {
+    let all = document.descendants();
+    console.addresses.read(&all);
+    for element in all {
         let set = |name: &str| {
             let found = element.named("Set").find(|it| it.written("name") == name);
             found.map(|it| it.text.trim().to_owned())
         };
         match class(element).rsplit('.').next().unwrap_or_default() {
-            "InetAccessHandler" => console.add_address_list(element),
             "JAASLoginService" => {
                 console.realm =
                     Some(set("loginModuleName").map_or(JettyRealm::Other, JettyRealm::Jaas))

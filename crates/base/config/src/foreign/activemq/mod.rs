@@ -6,7 +6,7 @@
 //! - `broker`, `stores`, `connectors`, `options`, `connector_entries`, `ssl_context`, `networks`, `usage`, `policies`,
 //!   `interceptors`, `plugins`, `security`, `jaas`, `certificate_users`, `ldap_module`: what is in `<broker>`.
 //!   `names.txt`: the catalog of all that has no setting.
-//! - `jetty`, `console`, `console_users`, `jolokia`: the files of the web console.
+//! - `jetty`, `address_list`, `console`, `console_users`, `jolokia`: the files of the web console.
 //!
 //! Invariants:
 //! - The code that reads an element or attribute marks it with its outcome. What stays unmarked has that of the
@@ -17,6 +17,7 @@
 //! Caveats: namespaces are not checked, references to beans are not followed except for Jasypt's, and Spring's
 //! expressions can only name a variable or a system property.
 
+mod address_list;
 mod beans;
 mod broker;
 mod certificate_users;

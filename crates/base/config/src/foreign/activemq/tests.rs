@@ -16,7 +16,7 @@ static EVERY_KIND: LazyLock<String> =
 const ANN: &str = "<simpleAuthenticationPlugin><users><authenticationUser username='ann' password='sesame'/></users>\
                    </simpleAuthenticationPlugin>";
 
-/// `others` are the files beside it.
+/// `others` are the files beside it. A name that begins with `$` sets a variable, or removes it with an empty text.
 fn read(xml: &[u8], others: &[(&str, &str)]) -> Result<TranslatedSettings, String> {
     let read = |path: &Path| {
         let others = others.iter().map(|(name, text)| (*name, text.as_bytes()));
@@ -24,7 +24,15 @@ fn read(xml: &[u8], others: &[(&str, &str)]) -> Result<TranslatedSettings, Strin
         let found = files.find(|(name, _)| Path::new("/b/conf").join(name) == path);
         Ok(found.ok_or(ErrorKind::NotFound)?.1.to_vec())
     };
+    let given = |name: &str| {
+        others
+            .iter()
+            .find(|it| it.0.strip_prefix('$') == Some(name))
+    };
     let variable = |name: &str| match name {
+        _ if given(name).is_some() => given(name)
+            .map(|it| it.1.to_owned())
+            .filter(|it| !it.is_empty()),
         "ACTIVEMQ_ENCRYPTION_PASSWORD" => Some("activemq".to_owned()),
         "FROM_SHELL" => Some("7".to_owned()),
         "ACTIVEMQ_OPTS" => Some("-Xmx1G -Xmx200m -Dfrom.java=8".to_owned()),

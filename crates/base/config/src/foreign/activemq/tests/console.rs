@@ -9,6 +9,7 @@ const XML: &str = "<beans><broker/><import resource='jetty.xml'/></beans>";
 const REALM: &str = "<bean class='x.HashLoginService'><property name='config' value='${activemq.conf}/realm'/></bean>\
     <bean class='x.Constraint'><property name='roles' value='user,admin'/></bean>\
     <bean class='x.Constraint'><property name='roles' value='admin'/></bean>";
+const IMAGE: (&str, &str) = ("$TROIKA_IMAGE_VOLUME", "/volume");
 const SPRING: &str =
     "<beans><bean class='org.apache.activemq.spring.jetty.JettyServerBean'/></beans>";
 
@@ -181,6 +182,72 @@ fn the_port_of_the_console_has_the_host_of_jetty() {
             .listeners
             .has_own_hosts(ListenerName::ActivemqApi)
     );
+}
+
+#[test]
+fn a_list_of_addresses_opens_the_port_only_if_troika_can_follow_it() {
+    let of_spring = |method: &str, address: &str| {
+        let jetty = format!(
+            "<beans><bean id='h' class='x.InetAccessHandler'/><bean><property name='targetObject' ref='h'/>\
+             <property name='targetMethod' value='include'/><property name='arguments' value='10.0.0.0/8'/></bean>\
+             <bean><property name='targetObject' ref='h'/><property name='targetMethod' value='{method}'/>\
+             <property name='arguments'><list><value>{address}</value></list></property></bean></beans>"
+        );
+        config(XML, &[("jetty.xml", &jetty)])
+    };
+    let of_jetty = |method: &str, address: &str| {
+        let security = format!(
+            "<Configure><New class='x.InetAccessHandler'><Call name='include'><Arg>10.0.0.0/8</Arg></Call>\
+             <Call name='{method}'><Arg><Array><Item>{address}</Item></Array></Arg></Call></New></Configure>"
+        );
+        let files = [
+            ("jetty.xml", SPRING),
+            ("jetty-spring.properties", "jettyXmlFiles=security.xml"),
+            ("jetty/security.xml", &security),
+        ];
+        config(XML, &files)
+    };
+    for (method, address, expected) in [
+        ("include", "::1", "10.0.0.0/8"),
+        ("include", "172.16.0.0/12", "10.0.0.0/8 172.16.0.0/12"),
+        ("include", "10.1.0.1-10.1.0.9", ""),
+        ("exclude", "10.0.0.7", ""),
+    ] {
+        for found in [of_spring(method, address), of_jetty(method, address)] {
+            let networks = found.http.activemq_networks.iter().flatten();
+            assert_eq!(
+                Vec::from_iter(networks.map(ToString::to_string)).join(" "),
+                expected
+            );
+            let is_open = found.listeners.has_own_hosts(ListenerName::ActivemqApi);
+            assert_eq!(is_open, !expected.is_empty(), "{method} {address}");
+        }
+    }
+}
+
+#[test]
+fn apaches_image_overrides_the_host_of_jetty_unless_the_options_are_set() {
+    let jetty =
+        "<beans><bean id='jettyPort'><property name='host' value='127.0.0.1'/></bean></beans>";
+    for (conf, image, options, is_open) in [
+        ("/opt/apache-activemq/conf", IMAGE.1, "", true),
+        ("/opt/apache-activemq/conf", IMAGE.1, "-Xmx1G", false),
+        ("/opt/apache-activemq/conf", "", "", false),
+        ("/opt/activemq/conf", IMAGE.1, "", false),
+    ] {
+        let files = [
+            ("jetty.xml", jetty),
+            (IMAGE.0, image),
+            ("$ACTIVEMQ_CONF", conf),
+            ("$ACTIVEMQ_OPTS", options),
+        ];
+        let listeners = config(XML, &files).listeners;
+        assert_eq!(
+            listeners.has_own_hosts(ListenerName::ActivemqApi),
+            is_open,
+            "{files:?}"
+        );
+    }
 }
 
 #[test]
