@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-use crate::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
+use crate::activemq::{ACTIVEMQ_ONLY_TAG, CONSOLE_SUFFIX, GROUP_TAG_PREFIX, HTTP_ONLY_TAG};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
 use crate::foreign::{TranslatedKey, TranslatedSettings};
 
@@ -30,7 +30,11 @@ const READ_ELSEWHERE: [&str; 11] = [
 /// It is set if clients need a password.
 pub(super) const LOGIN_KEY: &str = "access.anonymous_networks";
 const USERS: &str = "a part of [[users]]";
+const LOCAL_USERS: &str = "access.loopback_users";
 const ADMIN: &str = "admin";
+const REMOVES_ADMIN: &str = "ACTIVEMQ_REMOVE_DEFAULT_ACCOUNT";
+const KEEPS_ADMIN: &str = "ACTIVEMQ_CONFIG_DEFAULTACCOUNT";
+const CLOSES_CONSOLE: &str = "ACTIVEMQ_DISALLOW_WEBCONSOLE";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AccountRole {
@@ -62,6 +66,33 @@ const ACCOUNTS: [(&str, &str, AccountRole); 11] = [
 
 pub(super) fn is_variable(name: &str) -> bool {
     PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Whether a variable replaces, removes or restricts the user `admin` of the web console.
+pub(crate) fn changes_activemq_realm(variable: &dyn Fn(&str) -> Option<String>) -> bool {
+    let accounts = ACCOUNTS.iter().filter(|(.., role)| *role == ADMINISTRATOR);
+    let names = accounts.flat_map(|(name, password, _)| [*name, *password]);
+    let mut names = names.chain([REMOVES_ADMIN, KEEPS_ADMIN, CLOSES_CONSOLE]);
+    let is_set = |name: &str| variable(name).is_some_and(|it| !it.is_empty());
+    names.any(|name| is_set(name) || is_set(&format!("{name}_FILE")))
+}
+
+/// Beside a file's plugin of security, the console's accounts get names of their own, as those of Jetty's realm do.
+pub(super) fn set_console_apart(found: &mut TranslatedSettings, names: &[String]) {
+    let is_local = found.get(LOCAL_USERS).is_some();
+    for name in names {
+        let apart = Value::from(format!("{name}{CONSOLE_SUFFIX}"));
+        let is_named = |user: &&mut Table| user["name"].as_str() == Some(name.as_str());
+        if let Some(user) = found.users.iter_mut().find(is_named) {
+            user.insert("name".into(), apart.clone());
+            if let Some(Value::Array(tags)) = user.get_mut("tags") {
+                tags.push(HTTP_ONLY_TAG.into());
+            }
+        }
+        if is_local {
+            found.append(LOCAL_USERS, [apart].into_iter(), "environment");
+        }
+    }
 }
 
 /// The file that a container has mounted. Paths are below `root`.
@@ -231,9 +262,8 @@ impl<'a> ActivemqVariables<'a> {
             self.found.set(key, rights(), "environment");
         }
         let key = "access.default_users";
-        let is_removed = self.choice(&["ACTIVEMQ_REMOVE_DEFAULT_ACCOUNT"], key) == Some(true);
-        let is_removed =
-            self.choice(&["ACTIVEMQ_CONFIG_DEFAULTACCOUNT"], key) == Some(false) || is_removed;
+        let is_removed = self.choice(&[REMOVES_ADMIN], key) == Some(true);
+        let is_removed = self.choice(&[KEEPS_ADMIN], key) == Some(false) || is_removed;
         let needs_admin = !self.accounts.is_empty()
             && !self.accounts.contains_key(ADMIN)
             && !self.accounts.values().any(|account| account.is_console);
@@ -244,15 +274,14 @@ impl<'a> ActivemqVariables<'a> {
             self.add(ADMIN, ADMIN.into(), ADMINISTRATOR, "");
             self.accounts.entry(ADMIN.into()).or_default().is_local = true;
         }
-        let key = "access.loopback_users";
-        if self.choice(&["ACTIVEMQ_DISALLOW_WEBCONSOLE"], key) == Some(true) {
+        if self.choice(&[CLOSES_CONSOLE], LOCAL_USERS) == Some(true) {
             let of_console = self
                 .accounts
                 .iter()
                 .filter(|(_, account)| account.is_console);
             let names = of_console.map(|(name, _)| &**name).chain([ADMIN]);
             self.found
-                .append(key, names.map(Value::from), "environment");
+                .append(LOCAL_USERS, names.map(Value::from), "environment");
         }
     }
 
@@ -287,9 +316,8 @@ impl<'a> ActivemqVariables<'a> {
     }
 
     fn finish(mut self) -> TranslatedSettings {
-        let needs_login = self.found.get(LOGIN_KEY).is_some();
         for (name, mut account) in self.accounts {
-            if needs_login && !account.is_client {
+            if !account.is_client {
                 self.found.console_users.push(name.clone());
             }
             if !account.is_console {

@@ -23,6 +23,7 @@ use crate::keys::is_set;
 use crate::listeners::all_addresses;
 use crate::other_data::OtherData;
 use crate::{ConfigError, ForeignSettings, ListenerName};
+pub(crate) use activemq::changes_activemq_realm;
 pub(crate) use bitnami::read_variable_files;
 use data_dir::{COMMIT_LOG, DataPlaces};
 use mounts::{MountKind, MountTable};
@@ -145,9 +146,13 @@ impl ContainerImage {
         table: &mut Table,
         foreign: &mut ForeignSettings,
     ) -> Result<bool, ConfigError> {
-        let Some(found) = self.console.take() else {
+        let Some(mut found) = self.console.take() else {
             return Ok(false);
         };
+        let of_console = std::mem::take(&mut found.console_users);
+        if foreign.activemq_file.is_some() && is_set(table, activemq::LOGIN_KEY) {
+            activemq::set_console_apart(&mut found, &of_console);
+        }
         let is_open = !table.contains_key("users") && !is_set(table, "access.default_users");
         foreign.apply(found, table)?;
         Ok(is_open)

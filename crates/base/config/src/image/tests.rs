@@ -389,6 +389,24 @@ fn a_mounted_activemq_xml_is_found_and_opens_only_its_connectors() {
     }
 }
 
+#[test]
+fn beside_a_plugin_the_account_of_the_console_is_no_user_of_the_broker() {
+    let container = TestContainer::new();
+    let xml = "<broker><plugins><simpleAuthenticationPlugin><users>\
+        <authenticationUser username='admin' password='a'/></users></simpleAuthenticationPlugin></plugins></broker>";
+    container.write("conf/activemq.xml", xml);
+    let folder = container.path("conf");
+    let text = format!("ACTIVEMQ_CONF={} ACTIVEMQ_WEB_PASSWORD=b", folder.display());
+    let users = load(&container, &text).unwrap().users;
+    let users = users
+        .iter()
+        .map(|it| format!("{} {}", it.name, it.tags.last().unwrap()));
+    assert_eq!(
+        Vec::from_iter(users),
+        ["admin activemq-only", "admin@console http-only"]
+    );
+}
+
 fn exposed(config: &ServerConfig) -> String {
     Vec::from_iter(config.listeners.exposed().map(|(name, _)| name.as_str())).join(" ")
 }

@@ -64,17 +64,16 @@ impl XmlTranslator<'_> {
             }
             Taken(how.into())
         };
-        let unknown_users = || {
-            Omitted(format!(
-                "{NO_REALM}, and a plugin of security ends the default users; {ADD_USER}"
-            ))
-        };
         let users = match self.realm_users(console) {
             Ok(Some(users)) => users,
-            Ok(None) if is_apart => return unknown_users(),
+            Ok(None) if is_apart && self.has_shipped_realm() => {
+                let roles = vec!["admin".into(), "admins".into()];
+                XmlUsers::from([("admin".into(), ("admin".into(), roles))])
+            }
+            Ok(None) if is_apart => return self.omit_unknown_users(console),
             // Without Jetty's files, `login.config` may be only the broker's.
             Err(_) if is_apart && console.host.is_none() && !self.has_realm_file() => {
-                return unknown_users();
+                return self.omit_unknown_users(console);
             }
             Ok(None) => return default_users("the default users"),
             Err(why) => {
@@ -224,6 +223,25 @@ impl XmlTranslator<'_> {
         }
     }
 
+    /// Whether a missing file of users stands for the one in ActiveMQ's image. Outside a container, and in a mounted
+    /// folder, which lacks the image's `login.config`, it may have had any password.
+    fn has_shipped_realm(&self) -> bool {
+        self.surroundings.is_in_image()
+            && !crate::image::changes_activemq_realm(self.surroundings.variable)
+            && self.exists(&self.folders.conf.join("login.config"))
+    }
+
+    fn omit_unknown_users(&mut self, console: &JettyConsole) -> KeyOutcome {
+        // The image opens the port, and the broker's users are not those of the console.
+        if self.surroundings.is_in_image() {
+            self.settings
+                .set(BROKER_USERS, false.into(), &console.place);
+        }
+        Omitted(format!(
+            "{NO_REALM}, and a plugin of security ends the default users; {ADD_USER}"
+        ))
+    }
+
     fn has_realm_file(&self) -> bool {
         self.exists(&self.folders.conf.join(REALM_FILE))
     }
@@ -254,7 +272,11 @@ impl XmlTranslator<'_> {
                 None,
             ),
             Some(JettyRealm::Jaas(domain)) => (None, Some(&**domain)),
-            None => (Some(conf.join(REALM_FILE)), Some("activemq")),
+            // The console has used JAAS since ActiveMQ 6.
+            None => (
+                Some(conf.join(REALM_FILE)),
+                (!self.is_before_5_17).then_some("activemq"),
+            ),
         };
         if let Some(path) = file.filter(|path| self.exists(path)) {
             let user = |(name, line): (String, String)| {

@@ -126,6 +126,44 @@ fn beside_a_plugin_the_realm_has_users_of_its_own() {
 }
 
 #[test]
+fn beside_a_plugin_a_container_has_the_shipped_realm_unless_something_may_replace_it() {
+    const OWN: &str = "other { x.OwnLoginModule required; };";
+    const OLD: &str = "<bean class='x.Log4jLogQuery'/>";
+    let of_image =
+        include_str!("../../../../../../../deploy/container/files/activemq/login.config");
+    let login = ("login.config", of_image);
+    for (bean, files, has_admin) in [
+        ("", &[IMAGE, login][..], true),
+        ("", &[login], false),
+        ("", &[IMAGE], false),
+        ("", &[IMAGE, login, ("$ACTIVEMQ_WEB_PASSWORD", "b")], false),
+        (
+            "",
+            &[IMAGE, login, ("$ACTIVEMQ_REMOVE_DEFAULT_ACCOUNT", "true")],
+            false,
+        ),
+        (
+            "",
+            &[IMAGE, login, ("groups.properties", "admins=bob")],
+            false,
+        ),
+        ("", &[IMAGE, ("login.config", OWN)], false),
+        (OLD, &[IMAGE, ("login.config", OWN)], true),
+    ] {
+        let xml = XML.replace("<broker/>", &(with_plugins(ANN) + bean));
+        let found = config(&xml, files);
+        let admin = has_admin.then_some("admin@console:admin console administrator http-only");
+        assert_eq!(users(&found)[1..], *admin.as_slice(), "{files:?}");
+        assert!(found.users[1..].iter().all(|it| it.loopback_only));
+        assert_eq!(
+            found.http.activemq_only_users,
+            !files.contains(&IMAGE),
+            "{files:?}"
+        );
+    }
+}
+
+#[test]
 fn the_role_that_jolokia_needs_may_monitor() {
     for (path, expected) in [
         ("/admin/*", "bob:b console monitoring"),
