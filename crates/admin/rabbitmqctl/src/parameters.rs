@@ -54,7 +54,10 @@ pub(super) static VERBS: [CtlVerb; 7] = [
         set_global(call, call.argument(0), call.json_argument(1)?)
     })
     .arguments(2, 2)
-    .banner("Setting global runtime parameter \"{0}\" to \"{1}\" ..."),
+    .banner_from(|call| {
+        let (name, value) = (call.argument(0), without_passwords(call.argument(1)));
+        format!("Setting global runtime parameter \"{name}\" to \"{value}\" ...")
+    }),
     verb("clear_global_parameter", "<name>", |call| {
         let name = call.argument(0).to_owned();
         call.change(ChangeRequest::DeleteParameter { name }, &missing)

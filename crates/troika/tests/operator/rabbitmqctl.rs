@@ -102,6 +102,10 @@ fn commands_answer_like_those_of_rabbitmq() {
     let mut server = OperatorServer::start(dir, "log", &[]);
     server.ready();
     repeat(dir, include_str!("rabbitmqctl.txt"));
+    // Not recorded: RabbitMQ hides the password only since 4.4.
+    let hidden = r#"$ rabbitmqctl set_global_parameter uv_map '"amqp://ann:secret@shop"'
+| Setting global runtime parameter "uv_map" to ""amqp://ann:****@shop"" ..."#;
+    repeat(dir, hidden);
     let log = server.log();
     assert!(
         log.contains("uv-a") && !log.contains("sesame"),
