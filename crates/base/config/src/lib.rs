@@ -521,8 +521,8 @@ impl ServerConfig {
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
         if let Some(image) = &mut image {
-            let is_open = image.add_console_users(&mut table, &mut foreign)?;
-            trust_sources.has_only_console_users = is_open && named_user.is_none();
+            trust_sources.has_only_console_users =
+                image.add_console_users(&mut table, &mut foreign, named_user.is_some())?;
         }
         warnings.extend(foreign.apply_rocketmq(&mut table, launch, named_user.is_some())?);
         let image = image.map(|image| {

@@ -10,6 +10,7 @@ use toml::{Table, Value};
 
 use crate::activemq::{ACTIVEMQ_ONLY_TAG, CONSOLE_SUFFIX, GROUP_TAG_PREFIX, HTTP_ONLY_TAG};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
+use crate::foreign::activemq::{XmlSurroundings, find, translate_console};
 use crate::foreign::{TranslatedKey, TranslatedSettings};
 
 const PREFIXES: [&str; 2] = ["ACTIVEMQ_", "ARTEMIS_"];
@@ -97,6 +98,22 @@ pub(super) fn set_console_apart(found: &mut TranslatedSettings, names: &[String]
 
 /// The file that a container has mounted. Paths are below `root`.
 pub(super) fn find_file(environment: &[(String, String)], root: &Path) -> Option<PathBuf> {
+    let folders = folders(environment, root);
+    folders.iter().find_map(|folder| find(folder))
+}
+
+/// What the files of the web console say, if they are mounted without an `activemq.xml`.
+pub(super) fn find_console(
+    environment: &[(String, String)],
+    root: &Path,
+) -> Option<TranslatedSettings> {
+    let folders = folders(environment, root).into_iter();
+    let mut folders = folders.flat_map(|folder| [folder.join("conf"), folder]);
+    folders.find_map(|conf| translate_console(&conf, XmlSurroundings::REAL))
+}
+
+/// Each is ActiveMQ's folder, or its `conf`.
+fn folders(environment: &[(String, String)], root: &Path) -> Vec<PathBuf> {
     let named = [
         "ACTIVEMQ_CONF",
         "ACTIVEMQ_CONFIG_DIR",
@@ -112,8 +129,10 @@ pub(super) fn find_file(environment: &[(String, String)], root: &Path) -> Option
     let homes = entries.filter(|it| it.file_name().to_string_lossy().contains("activemq"));
     let mut homes = Vec::from_iter(homes.map(|entry| entry.path()));
     homes.sort();
-    let mut folders = named.chain(homes).filter(|folder| folder.is_dir());
-    folders.find_map(|folder| crate::foreign::activemq::find(&folder))
+    named
+        .chain(homes)
+        .filter(|folder| folder.is_dir())
+        .collect()
 }
 
 #[derive(Default)]
@@ -133,7 +152,7 @@ struct ActivemqVariables<'a> {
     found: TranslatedSettings,
 }
 
-/// `has_file`: an `activemq.xml` is read, which may define its own `admin`.
+/// `has_file`: an `activemq.xml` or a realm is read, which may define its own `admin`.
 pub(super) fn translate(environment: &[(String, String)], has_file: bool) -> TranslatedSettings {
     let all = environment.iter().map(|(name, value)| (&**name, &**value));
     let mut variables = ActivemqVariables {

@@ -71,6 +71,10 @@ pub(crate) struct ContainerImage {
     is_chosen: bool,
     /// ActiveMQ's variables, if they ask no client for a password.
     console: Option<TranslatedSettings>,
+    /// The files of ActiveMQ's web console, if there is no `activemq.xml`.
+    console_files: Option<TranslatedSettings>,
+    /// Troika's own settings have users.
+    has_users: bool,
     /// Troika's own settings give these a port.
     named_ports: Vec<ListenerName>,
     /// Troika's own settings give these an address.
@@ -104,6 +108,8 @@ impl ContainerImage {
             own: own.into(),
             is_chosen,
             console: None,
+            console_files: None,
+            has_users: crate::logins::has_users(table),
             named_ports: ListenerName::named_in(table),
             bound_ports: Vec::from_iter(hosts.into_iter().flat_map(Table::keys).cloned()),
         })
@@ -131,7 +137,12 @@ impl ContainerImage {
             // `rabbitmq.conf` restricts single ports in the image. For the other files, see `open_ports`.
             set_default(table, "listeners.bind", all_addresses());
         }
-        let found = activemq::translate(environment, has_file);
+        if !has_file {
+            self.console_files = activemq::find_console(environment, Path::new("/"));
+        }
+        let mut files = self.console_files.iter();
+        let has_realm = files.any(|it| it.get("access.default_users").is_some());
+        let found = activemq::translate(environment, has_file || has_realm);
         if found.get(activemq::LOGIN_KEY).is_some() {
             return foreign.apply(found, table);
         }
@@ -140,12 +151,20 @@ impl ContainerImage {
     }
 
     /// It must follow `activemq.xml`, which would take these users as a demand for passwords. Returns whether nothing
-    /// else limits who may log in.
+    /// else limits who may log in. `has_user`: a variable names a user.
     pub fn add_console_users(
         &mut self,
         table: &mut Table,
         foreign: &mut ForeignSettings,
+        has_user: bool,
     ) -> Result<bool, ConfigError> {
+        let is_open = !table.contains_key("users") && !is_set(table, "access.default_users");
+        if let Some(mut found) = self.console_files.take() {
+            if has_user || self.has_users {
+                found.yield_to_own_users();
+            }
+            foreign.apply(found, table)?;
+        }
         let Some(mut found) = self.console.take() else {
             return Ok(false);
         };
@@ -153,9 +172,8 @@ impl ContainerImage {
         if foreign.activemq_file.is_some() && is_set(table, activemq::LOGIN_KEY) {
             activemq::set_console_apart(&mut found, &of_console);
         }
-        let is_open = !table.contains_key("users") && !is_set(table, "access.default_users");
         foreign.apply(found, table)?;
-        Ok(is_open)
+        Ok(is_open && !has_user)
     }
 
     /// With a file of ActiveMQ or RocketMQ, opens the ports that the original has and the file gives no address, and

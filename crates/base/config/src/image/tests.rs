@@ -407,6 +407,32 @@ fn beside_a_plugin_the_account_of_the_console_is_no_user_of_the_broker() {
     );
 }
 
+#[test]
+fn a_realm_without_activemq_xml_replaces_the_default_users() {
+    let container = TestContainer::new();
+    container.write("conf/jetty-realm.properties", "ops: sesame, admin");
+    let folder = container.path("conf");
+    for (more, expected, is_open) in [
+        ("", "ops", true),
+        ("TROIKA_USER=a TROIKA_PASSWORD=b", "a", false),
+        (
+            "ACTIVEMQ_CONNECTION_USER=a ACTIVEMQ_CONNECTION_PASSWORD=b",
+            "a ops",
+            false,
+        ),
+    ] {
+        let config = load(
+            &container,
+            &format!("ACTIVEMQ_CONF={} {more}", folder.display()),
+        )
+        .unwrap();
+        let names = Vec::from_iter(config.users.iter().map(|it| &*it.name));
+        assert_eq!(names.join(" "), expected);
+        assert!(!config.access.default_users && !config.access.activemq_anonymous);
+        assert_eq!(config.trust().admits_anonymous, is_open, "{more}");
+    }
+}
+
 fn exposed(config: &ServerConfig) -> String {
     Vec::from_iter(config.listeners.exposed().map(|(name, _)| name.as_str())).join(" ")
 }

@@ -135,6 +135,34 @@ pub fn translate(
     Ok(settings)
 }
 
+/// The files of the web console in a folder without `activemq.xml`. `None` if it has none. The port keeps its address.
+pub(crate) fn translate_console(
+    conf: &Path,
+    surroundings: XmlSurroundings<'_>,
+) -> Option<TranslatedSettings> {
+    const SHIPPED: &[u8] = b"<beans><import resource='jetty.xml'/></beans>";
+    let files = [
+        "jetty.xml",
+        "jetty-realm.properties",
+        "jetty-spring.properties",
+        "jolokia-access.xml",
+        "users.properties",
+    ];
+    let mut paths = files.into_iter().map(|name| conf.join(name));
+    let path = paths.find(|path| path.is_file())?;
+    let root = document::parse(&path, SHIPPED).expect("it is well-formed");
+    let mut translator = XmlTranslator::new(&path, surroundings);
+    let (documents, of_jetty) = translator.with_imports(root);
+    translator.read_console(&documents, &of_jetty);
+    translator.refuse_default_guest(&documents[0].place);
+    let mut settings = translator.settings;
+    documents[0].take(element::CONTAINER);
+    documents[0].report(&translator.placeholders, &mut settings.keys);
+    settings.close_console_port("");
+    settings.keys.retain(|key| key.key != console::HOST_KEY);
+    Some(settings)
+}
+
 /// Replaces the outcome of the attribute that names the store.
 pub(crate) fn change_store(keys: &mut [TranslatedKey], outcome: &KeyOutcome) {
     let taken = KeyOutcome::Taken(stores::SHARED.into());
