@@ -1,5 +1,7 @@
 // Who uses the page. The session is a cookie that scripts cannot read.
 
+import { tick } from 'svelte';
+
 import type { ConsoleLogin as Session, ConsoleLogout, ConsoleUser as User } from './answers';
 import { changesWaitFor, get, request, RequestError, setToken } from './api';
 import { remember, remembered } from './preferences';
@@ -79,6 +81,11 @@ export async function logIn(name: string, password: string): Promise<void> {
 }
 
 export async function logOut(): Promise<void> {
+  // The page closes first and aborts its requests. Otherwise, the logout could overtake one, which is then refused.
+  current = undefined;
+  await tick();
+  // The stream of events closes in a task of its own.
+  await new Promise((resolve) => setTimeout(resolve));
   const answer = await request<ConsoleLogout | undefined>('DELETE', '/troika/session').catch(() => undefined);
   setUser(null);
   if (answer) location.assign(answer.url);
