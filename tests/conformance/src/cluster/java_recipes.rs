@@ -235,6 +235,10 @@ impl DrivenProgram {
         RunningProgram::start(cluster.at_clients(&command), program::ends_a_step).map(DrivenProgram)
     }
 
+    pub fn id(&self) -> u32 {
+        self.0.id()
+    }
+
     /// Returns what the step has printed.
     pub fn step(&mut self, cluster: &TestCluster, line: &str) -> Result<String, String> {
         cluster.tell(line);

@@ -10,6 +10,8 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::process::{Pid, setpriority_process};
 use serde_json::json;
 
 use super::java_recipes::DrivenProgram;
@@ -76,6 +78,20 @@ impl TeamProgram {
 
     fn mark(&mut self, cluster: &TestCluster) -> Result<(), String> {
         self.0.step(cluster, "mark").map(drop)
+    }
+
+    /// Linux has a nice value for each thread. Only root may lower it again.
+    fn set_nice(&self, nice: i32) -> Result<(), String> {
+        let threads = format!("/proc/{}/task", self.0.id());
+        let entries = fs::read_dir(&threads).map_err(at_path(Path::new(&threads)))?;
+        let ids = entries.filter_map(|it| it.ok()?.file_name().to_str()?.parse().ok());
+        for id in ids {
+            match setpriority_process(Pid::from_raw(id), nice) {
+                Ok(()) | Err(Errno::SRCH) => {}
+                Err(error) => return Err(format!("a change of priority needs root: {error}")),
+            }
+        }
+        Ok(())
     }
 
     /// Fails if the team has ever received a foreign or a refused message.
@@ -254,7 +270,11 @@ impl<'a> ThreeTeams<'a> {
     fn measure_round(&mut self, flooder: usize) -> Result<String, String> {
         let quiet = self.observe()?;
         self.programs[flooder].send(self.cluster, FLOOD_RATE)?;
+        let shared = self.observe()?;
+        // As on a machine of its own, the flooder's client now takes no time from the nodes and the other clients.
+        self.programs[flooder].set_nice(19)?;
         let loud = self.observe()?;
+        self.programs[flooder].set_nice(0)?;
         self.programs[flooder].send(self.cluster, QUIET_RATE)?;
 
         let per_second = |count: u64| count as f64 / loud[flooder].elapsed.as_secs_f64();
@@ -270,13 +290,16 @@ impl<'a> ThreeTeams<'a> {
         let mut rows = String::new();
         for team in others(flooder) {
             let name = TEAMS[team].0;
-            let [before, during] = [&quiet, &loud].map(|it| 1e3 * it[team].p99.as_secs_f64());
+            let [before, during, beside] =
+                [&quiet, &loud, &shared].map(|it| 1e3 * it[team].p99.as_secs_f64());
             expect(
-                before * during > 0.0,
+                before * during * beside > 0.0,
                 format!("{name} has received nothing"),
             )?;
-            let ratio = during / before;
-            rows += &format!("| {flood} | {name} | {before:.2} | {during:.2} | {ratio:.2} |\n");
+            let [ratio, shared] = [during, beside].map(|ms| ms / before);
+            rows += &format!(
+                "| {flood} | {name} | {before:.2} | {during:.2} | {ratio:.2} | {shared:.2} |\n"
+            );
         }
         Ok(rows)
     }
@@ -303,10 +326,11 @@ pub fn measure(binary: &Path, dir: &Path) -> Result<String, String> {
     let mut table = format!(
         "Each team may publish {LIMIT} messages a second. It offers {QUIET_RATE}, or {FLOOD_RATE} as the flooder, \
          whose sends slow down at {FLOOD_RATE} unanswered ones.\n\
+         The flooder's client has the lowest priority, except in the last column.\n\
          Each figure covers {MEASURED_TIME:?}. Goals: within 5 % of the limit, and a ratio of at most 2.\n\n\
          | flooder | sent/s | confirmed/s | beside the limit | other team \
-         | quiet p99, ms | p99 in the flood, ms | ratio |\n\
-         |---|---:|---:|---:|---|---:|---:|---:|\n"
+         | quiet p99, ms | p99 in the flood, ms | ratio | with equal priorities |\n\
+         |---|---:|---:|---:|---|---:|---:|---:|---:|\n"
     );
     for flooder in 0..TEAMS.len() {
         table += &teams.measure_round(flooder)?;
