@@ -377,9 +377,9 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":
         get(Management, health::of_running, "These queues have a leader");
     "/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":
-        get(Management, health::of_vhost, "All queues of a virtual host have a leader");
+        get(VisibleVhost, health::of_vhost, "All queues of a virtual host have a leader");
     "/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}":
-        get(Management, health::of_vhost, "These queues of a virtual host have a leader");
+        get(VisibleVhost, health::of_vhost, "These queues of a virtual host have a leader");
 
     "/troika/session":
         get(Anyone, sessions::show, "Who is logged in at the console") by LeaderElseNode,

@@ -78,6 +78,7 @@ fn each_route_admits_its_role() {
     let users = &USERS[1..];
     users.iter().for_each(|user| add_user(dir, *user));
     done(dir, "queue declare q");
+    done(dir, "vhost add closed");
     let description = call(api, "", "GET", "/openapi.json", "").json();
     let (mut wrong, mut tried) = (String::new(), 0);
     for (path, item) in description["paths"].as_object().unwrap() {
@@ -96,6 +97,16 @@ fn each_route_admits_its_role() {
                 let may_enter = !permissions.is_empty() || !path.contains("{vhost}");
                 if is_refused(&reply) == has_role(role, tags, may_enter) {
                     wrong += &format!("{name} {method} {path}, {role}: {}\n", reply.body);
+                }
+                if path.contains("{vhost}") && ["management", "policymaker"].contains(tags) {
+                    let [closed, absent] = ["closed", "absent"].map(|vhost| {
+                        let path = named(&path.replace("{vhost}", vhost), method);
+                        let reply = call(api, &login, method, &path, "no JSON");
+                        (reply.status, reply.body)
+                    });
+                    if closed != absent {
+                        wrong += &format!("{name} {method} {path}: {closed:?}, but {absent:?}\n");
+                    }
                 }
                 tried += 1;
             }

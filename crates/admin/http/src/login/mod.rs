@@ -130,7 +130,7 @@ impl ApiUser {
         self.has_any_tag(&["administrator", "monitoring", "policymaker", "management"])
     }
 
-    /// `vhost` is the one in the path. If it does not exist, the operation finds out.
+    /// `vhost` is the one in the path. A missing one and a closed one get the same refusal.
     pub fn check(
         &self,
         permitted: Permitted,
@@ -138,12 +138,12 @@ impl ApiUser {
         vhost: Option<&str>,
     ) -> Result<(), ApiError> {
         let may_enter = || {
-            let namespace = vhost.and_then(|name| topology.namespace(name));
-            let rights = namespace.map(|one| self.rights(topology.scope(one.id)));
-            self.unless_undecided(match rights.filter(|it| !it.is_admitted()) {
-                None => Ok(()),
-                Some(_) => Err(ApiError::not_found("Not Found")),
-            })
+            let is_open = |name| {
+                let namespace = topology.namespace(name);
+                namespace.is_some_and(|one| self.rights(topology.scope(one.id)).is_admitted())
+            };
+            let entered = vhost.is_none_or(is_open).then_some(());
+            self.unless_undecided(entered.ok_or_else(|| ApiError::not_found("Not Found")))
         };
         let require = |has_role: bool, refusal| match has_role {
             true => Ok(()),
