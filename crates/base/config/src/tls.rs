@@ -23,6 +23,8 @@ section! {
         key_password: Option<StorePassword>, unset("that of the key store");
         /// This file has the authorities of client certificates. Without it, clients are not asked for a certificate.
         client_ca: Option<PathBuf>;
+        /// As in Java, a client whose own certificate is in `tls.client_ca` is admitted, even after it has expired.
+        client_ca_pins: bool;
         /// This password opens `tls.client_ca` if that is a key store.
         trust_store_password: Option<StorePassword>;
         /// This file has at least one revocation list for each authority of client certificates.

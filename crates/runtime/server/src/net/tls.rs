@@ -330,7 +330,7 @@ fn client_verifier(config: &TlsConfig, path: &Path) -> Result<Arc<ClientVerifier
              has `crlnumber`"
         ))
     })?;
-    let verifier = ClientVerifier::new(webpki, &authorities, &lists, config.client_chain_depth);
+    let verifier = ClientVerifier::new(webpki, &authorities, &lists, config);
     Ok(Arc::new(
         verifier.map_err(|error| in_lists(error.to_string()))?,
     ))

@@ -17,9 +17,10 @@ pub(super) const CLIENT_CA: &str = "tls.client_ca";
 pub(super) const NEEDS_CERTIFICATE: &str = "tls.require_client_certificate";
 pub(super) const SECTIONS: &str = "tls.listeners";
 /// The keys of a section that decide which clients it admits.
-pub(super) const CLIENT_KEYS: [&str; 4] = [
+pub(super) const CLIENT_KEYS: [&str; 5] = [
     "require_client_certificate",
     "client_ca",
+    "client_ca_pins",
     "trust_store_password",
     "client_revocations",
 ];
@@ -60,6 +61,9 @@ impl XmlTranslator<'_> {
             };
             let name = format!("the system property javax.net.ssl.{property}");
             broker.remark(&broker.place, name, outcome);
+        }
+        if self.settings.get(CLIENT_CA).is_some() {
+            self.set("tls.client_ca_pins", true, broker);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Decides which client certificates are accepted: webpki does, with three additions.
+//! Decides which client certificates are accepted: webpki does, with four additions.
 //!
 //! - webpki looks only at the first revocation list with the name of an authority. Here several
 //!   authorities may have one name, and a certificate is refused if any list of its own has it.
@@ -6,12 +6,15 @@
 //!   RabbitMQ accepts. They have no extensions, so signature, validity and revocation are all that can
 //!   be checked.
 //! - `tls.client_chain_depth` limits the authorities between a certificate and its root.
+//! - With `tls.client_ca_pins`, a certificate that is itself trusted needs no issuer and no validity. ActiveMQ's guide
+//!   makes such certificates, and `keytool` gives them 90 days.
 //!
 //! Caveat: the issuer of a version 1 certificate must itself be in `tls.client_ca`, without name
 //! constraints.
 
 use std::sync::Arc;
 
+use config::TlsConfig;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{self, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
@@ -36,6 +39,8 @@ pub(super) struct ClientVerifier {
     authorities: Vec<TbsCertificate>,
     pub lists: Arc<RevocationLists>,
     depth_max: Option<usize>,
+    /// These certificates are admitted unless they are revoked.
+    pinned: Vec<CertificateDer<'static>>,
 }
 
 impl ClientVerifier {
@@ -44,8 +49,10 @@ impl ClientVerifier {
         webpki: Vec<Arc<dyn ClientCertVerifier>>,
         authorities: &[CertificateDer<'_>],
         lists: &[CertificateRevocationListDer<'static>],
-        depth_max: Option<usize>,
+        config: &TlsConfig,
     ) -> Result<ClientVerifier, x509_cert::der::Error> {
+        let pinned = authorities.iter().filter(|_| config.client_ca_pins);
+        let pinned = pinned.map(|it| it.clone().into_owned()).collect();
         let authorities = authorities
             .iter()
             .flat_map(|it| logins::der::decode::<Certificate>(it));
@@ -54,7 +61,8 @@ impl ClientVerifier {
             webpki,
             lists: Arc::new(RevocationLists::new(lists, &authorities)?),
             authorities,
-            depth_max,
+            depth_max: config.client_chain_depth,
+            pinned,
         })
     }
 
@@ -201,6 +209,10 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        if self.pinned.iter().any(|it| it[..] == own[..]) {
+            self.lists.check(own, intermediates, false)?;
+            return Ok(ClientCertVerified::assertion());
+        }
         let intermediates = &self.within_depth(own, intermediates)?;
         if let Some(certificate) = version_1(own) {
             self.verify_version_1(own, &certificate, now)?;

@@ -337,6 +337,33 @@ pub(super) fn version_1(dir: &Path, name: &str, issuer: &str) -> CertificateDer<
 }
 
 #[test]
+fn only_a_pinned_certificate_is_admitted_after_its_expiry() {
+    let dir = new_certificates();
+    let authority = find_authority(dir.path()).unwrap().unwrap();
+    authority
+        .add_clients(&["ann".into(), "bob".into()])
+        .unwrap();
+    let path = |name: &str| dir.path().join(format!("{name}.pem"));
+    let trusted = ["ca", "ann"].map(|name| fs::read(path(name)).unwrap());
+    fs::write(path("trusted"), trusted.concat()).unwrap();
+    let is_admitted = |name: &str, client_ca_pins| {
+        let config = TlsConfig {
+            client_ca_pins,
+            client_revocations: Some(path("revoked")),
+            ..TlsConfig::default()
+        };
+        let own = CertificateDer::from_pem_file(path(name)).unwrap();
+        let later = UnixTime::since_unix_epoch(std::time::Duration::from_secs(1 << 33));
+        let verifier = client_verifier(&config, &path("trusted")).unwrap();
+        verifier.verify_client_cert(&own, &[], later).is_ok()
+    };
+    assert!(is_admitted("ann", true));
+    assert!(!is_admitted("ann", false) && !is_admitted("bob", true));
+    authority.revoke(&["ann".into()]).unwrap();
+    assert!(!is_admitted("ann", true));
+}
+
+#[test]
 fn certificates_of_version_1_are_checked() {
     let dir = new_certificates();
     let authority = find_authority(dir.path()).unwrap().unwrap();
