@@ -5,9 +5,10 @@
 
 use toml::{Table, Value};
 
-use crate::ServerConfig;
+use crate::activemq::CONSOLE_TAG;
 use crate::keys::value_of;
 use crate::trust::Trust;
+use crate::{ServerConfig, UserConfig};
 
 /// The keys of `[access]` that are written with their default values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -64,6 +65,13 @@ impl ServerConfig {
         } else {
             stored
         }
+    }
+
+    /// Whether all users belong to ActiveMQ's web console, beside which its broker ignores credentials.
+    pub fn has_only_console_users(&self) -> bool {
+        let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
+        self.users.iter().all(is_of_console)
+            || (self.access.activemq_anonymous && self.trust_sources.has_only_console_users)
     }
 
     /// The users whom the variables of ActiveMQ's images give only to the console, while clients need a login.

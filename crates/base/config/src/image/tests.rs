@@ -390,7 +390,7 @@ fn a_mounted_activemq_xml_is_found_and_opens_only_its_connectors() {
 }
 
 #[test]
-fn beside_a_plugin_the_account_of_the_console_is_no_user_of_the_broker() {
+fn beside_activemq_xml_the_account_of_the_console_is_no_user_of_the_broker() {
     let container = TestContainer::new();
     let xml = "<broker><plugins><simpleAuthenticationPlugin><users>\
         <authenticationUser username='admin' password='a'/></users></simpleAuthenticationPlugin></plugins></broker>";
@@ -405,6 +405,14 @@ fn beside_a_plugin_the_account_of_the_console_is_no_user_of_the_broker() {
         Vec::from_iter(users),
         ["admin activemq-only", "admin@console http-only"]
     );
+    assert!(!load(&container, &text).unwrap().has_only_console_users());
+    container.write("conf/activemq.xml", "<broker/>");
+    assert!(load(&container, &text).unwrap().has_only_console_users());
+    let own = load(
+        &container,
+        &format!("{text} TROIKA_USER=a TROIKA_PASSWORD=b"),
+    );
+    assert!(!own.unwrap().has_only_console_users());
 }
 
 #[test]

@@ -233,8 +233,7 @@ pub fn secret_after_change(known: &UserSpec, password_hash: &str) -> Option<Sign
 /// Which OpenWire and RocketMQ clients need no credentials, unless the server is
 /// [secured](super::default_logins::is_secured).
 pub fn anonymous(config: &ServerConfig) -> Anonymous {
-    let is_of_console = |user: &UserConfig| user.tags.iter().any(|tag| tag == CONSOLE_TAG);
-    let has_default_users = !config.has_own_users() || config.users.iter().all(is_of_console);
+    let has_default_users = !config.has_own_users() || config.has_only_console_users();
     let networks = match &config.access.anonymous_networks {
         _ if config.ends_anonymous_networks() => Vec::new(),
         Some(networks) => networks.clone(),
