@@ -10,6 +10,8 @@ ARG DEBIAN=docker.io/library/debian:bookworm-slim
 FROM ${BUILDER} AS build
 ARG TARGETARCH
 ARG BASE
+# The user and the group `rabbitmq` are 999:999. In RabbitMQ's images on Alpine, they are 100:101.
+ARG RABBITMQ_IDS
 WORKDIR /source
 COPY . .
 RUN --mount=type=cache,id=troika-crates,target=/usr/local/cargo/registry,sharing=locked \

@@ -4,6 +4,7 @@
 # The Dockerfile copies them into its last stage. FOLDER also gets that stage as a Dockerfile of its own, so that
 # `podman build FOLDER` makes the image of a given binary. DOWNLOADS keeps Debian's packages for the next run.
 # With TROIKA_BASE=debian, it leaves out what an image of Debian has or can install.
+# RABBITMQ_IDS has the numbers of the user and the group `rabbitmq`.
 set -eu
 umask 022
 sources=$(dirname "$(realpath "$0")")
@@ -12,6 +13,11 @@ image=$(realpath -m "$2")
 downloads=$(realpath -m "$3")
 architecture=${4:-$(dpkg --print-architecture)}
 base=${TROIKA_BASE:-scratch}
+rabbitmq_ids=${RABBITMQ_IDS:-999:999}
+if ! echo "$base $rabbitmq_ids" | grep -Eqx 'scratch [1-9][0-9]*:[0-9]+|.* 999:999'; then
+    echo "RABBITMQ_IDS must be two numbers such as 100:101, and needs the base scratch" >&2
+    exit 2
+fi
 
 rocketmq_scripts='mqadmin mqbroker mqcontroller mqnamesrv mqproxy mqshutdown tools.sh'
 rocketmq_home=usr/share/troika/rocketmq
@@ -34,6 +40,8 @@ system() {
     debian_program bash bash-static
     link bash bin/sh
     each 'group nsswitch.conf passwd' file etc/
+    sed -i "/^rabbitmq:/ s/999:999/$rabbitmq_ids/" etc/passwd
+    sed -i "/^rabbitmq:/ s/999/${rabbitmq_ids#*:}/" etc/group
     script curl curl
     script nc nc
     script netstat netstat
@@ -55,6 +63,8 @@ contents() {
 
     # In place of RabbitMQ's images.
     script script rabbitmq-server
+    script gosu gosu
+    link gosu usr/bin/su-exec
     each 'rabbitmqctl rabbitmqadmin rabbitmq-diagnostics rabbitmq-plugins' link troika usr/bin/
     each 'rabbitmq-queues rabbitmq-streams rabbitmq-upgrade' link troika usr/bin/
     link /usr/bin/ opt/rabbitmq/sbin

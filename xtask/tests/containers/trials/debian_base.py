@@ -1,4 +1,4 @@
-"""The image on Debian, built as the manual says: Debian stays intact, and a cluster runs after `apt-get install`."""
+"""The image's variants, built as the manual says. Debian stays intact, and a cluster runs after `apt-get install`."""
 
 import os
 from pathlib import Path
@@ -24,11 +24,15 @@ services:
 """
 
 
+def build(mark):
+    options = f"{FORMAT} --build-arg BUILDER={BUILDER}"
+    sh(block(PAGE, mark).replace("docker build", f"docker build {options}"), cwd=ROOT)
+
+
 def build_variant():
     sh(["docker", "import", os.environ["TROIKA_DEBIAN"], DEBIAN])
     make_copying_builder()
-    options = f"{FORMAT} --build-arg BUILDER={BUILDER}"
-    sh(block(PAGE, "debian").replace("docker build", f"docker build {options}"), cwd=ROOT)
+    build("debian")
 
 
 def output(image, script):
@@ -41,8 +45,11 @@ def run():
     build_variant()
     changed = set(output(DEBIAN, SURVEY).splitlines()) - set(output(VARIANT, SURVEY).splitlines())
     assert not changed, changed
-    said = output(VARIANT, "dpkg --verify; pwck -rq; grpck -r; id -u rabbitmq")
+    said = output(VARIANT, "dpkg --verify; pwck -rq; grpck -r; gosu rabbitmq id -u")
     assert said == "999\n", said
+    build("alpine")
+    said = output(f"{IMAGE}-alpine", "su-exec rabbitmq id")
+    assert said.startswith("uid=100(rabbitmq) gid=101(rabbitmq)"), said
     for name, text in {"Dockerfile": DOCKERFILE, "cookie": "biscuit", "compose.yaml": COMPOSE}.items():
         Path(name).write_text(text)
     sh(f"docker build {FORMAT} --tag localhost/node .")
