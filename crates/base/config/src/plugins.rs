@@ -197,7 +197,7 @@ impl ServerConfig {
             let mut places = self.foreign.places.iter();
             places.any(|(key, _)| *key == name.spec().key)
         } else {
-            self.foreign.plugin_list.listed.asks_for_metrics()
+            self.foreign.plugin_list.listed.asks_for("prometheus")
         };
         self.http
             .metrics_login

@@ -134,7 +134,7 @@ impl TranslatedSettings {
         for name in DisabledPlugins::of(&listed, &[]).listeners {
             all.set(name.spec().key, false.into(), &place);
         }
-        if listed.asks_for_metrics() && all.get("http.metrics_login").is_none() {
+        if listed.asks_for("prometheus") && all.get("http.metrics_login").is_none() {
             all.set("http.metrics_login", false.into(), &place);
         }
         let needs_tls = all.get("listeners.tls_required").and_then(Value::as_array);

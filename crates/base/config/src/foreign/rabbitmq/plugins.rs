@@ -87,8 +87,8 @@ impl EnabledPlugins {
 
     /// A list that `rabbitmq-plugins` has made from all built-in plugins asks for none of them. Only such a list names
     /// the library of federation.
-    pub(crate) fn asks_for_metrics(&self) -> bool {
-        self.has("prometheus") && !self.has("federation_common")
+    pub(crate) fn asks_for(&self, name: &str) -> bool {
+        self.has(name) && !self.has("federation_common")
     }
 
     /// Adds the settings that plugins stand for, and reports the plugins that Troika lacks.
@@ -103,6 +103,7 @@ impl EnabledPlugins {
                     KeyOutcome::Taken((*ours).into())
                 }
                 None if is_in(NEEDLESS) || is_in(LIBRARIES) => continue,
+                None if short(name) == "sharding" && !self.asks_for(name) => continue,
                 None if short(name) == "sharding" => KeyOutcome::Changed(
                     "a policy's shards-per-node gives a cluster one set of shards, not one for each node".into(),
                 ),

@@ -258,6 +258,17 @@ fn report(config: &ServerConfig) -> String {
 }
 
 #[test]
+fn only_a_chosen_plugin_is_a_difference() {
+    for (list, is_named) in [
+        ("rabbitmq_sharding", true),
+        ("rabbitmq_federation_common,rabbitmq_sharding", false),
+    ] {
+        let config = load_in_image("", &[("RABBITMQ_ENABLED_PLUGINS", list)]).unwrap();
+        assert_eq!(report(&config).contains("rabbitmq_sharding"), is_named);
+    }
+}
+
+#[test]
 fn a_default_password_is_for_other_machines_only_if_it_was_chosen() {
     let (user, pass) = ("RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS");
     let guest = "default_user = guest\ndefault_pass = guest\n";
