@@ -13,8 +13,10 @@ use super::verdict::{ImportVerdict, subject_of};
 
 /// So begin the variables of RabbitMQ's server that are settings. Those that name a `rabbitmq.conf` would replace the
 /// files that are asked about.
-const VARIABLES: [&str; 4] = [
+const VARIABLES: [&str; 6] = [
     "RABBITMQ_DEFAULT_",
+    "RABBITMQ_DISK_FREE_",
+    "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS",
     "RABBITMQ_SERVER_",
     "RABBITMQ_NODE_",
     "RABBITMQ_ENABLED_PLUGINS",

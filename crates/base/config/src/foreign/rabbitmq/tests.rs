@@ -258,6 +258,21 @@ fn report(config: &ServerConfig) -> String {
 }
 
 #[test]
+fn bitnamis_variables_limit_the_disk_and_the_user() {
+    for (access, local) in [("false", &["app"][..]), ("no", &["app"]), ("True", &[])] {
+        let variables = [
+            ("RABBITMQ_DEFAULT_USER", "app"),
+            ("RABBITMQ_DEFAULT_PASS", "sesame"),
+            ("RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "2GB"),
+            ("RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS", access),
+        ];
+        let config = load_in_image("", &variables).unwrap();
+        assert_eq!(config.limits.disk_free_bytes, 2_000_000_000);
+        assert_eq!(config.access.loopback_users, local, "{access}");
+    }
+}
+
+#[test]
 fn only_a_chosen_plugin_is_a_difference() {
     for (list, is_named) in [
         ("rabbitmq_sharding", true),

@@ -43,13 +43,22 @@ const SETTINGS_FILES: [&str; 3] = [
 ];
 const ENVIRONMENT: &str = "environment";
 
-/// Variables that stand for a key of `rabbitmq.conf`.
-const KEYS: [(&str, &str); 4] = [
+/// Variables that stand for a key of `rabbitmq.conf`. Those for the disk are Bitnami's.
+const KEYS: [(&str, &str); 6] = [
     (BITNAMI_PASSWORD, "default_pass"),
     (DEFAULT_USER, "default_user"),
     ("RABBITMQ_DEFAULT_PASS", "default_pass"),
     ("RABBITMQ_DEFAULT_VHOST", "default_vhost"),
+    (
+        "RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT",
+        "disk_free_limit.absolute",
+    ),
+    (
+        "RABBITMQ_DISK_FREE_RELATIVE_LIMIT",
+        "disk_free_limit.relative",
+    ),
 ];
+const WEB_ACCESS: &str = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS";
 
 const WATERMARK: &str = "RABBITMQ_VM_MEMORY_HIGH_WATERMARK";
 /// How the variables begin with which RabbitMQ's image does not start, and the keys that replace them.
@@ -164,11 +173,23 @@ impl RabbitmqVariables {
                 &self.take(name).unwrap_or_default(),
             ));
         }
+        lines.extend(self.take_web_access());
         lines.extend(
             KEYS.iter()
                 .filter_map(|(name, key)| self.take_line(name, key)),
         );
         lines
+    }
+
+    /// If this is off, Bitnami's image admits its user only from its own machine, in all protocols.
+    fn take_web_access(&mut self) -> Option<ConfLine> {
+        let value = self.0.get(WEB_ACCESS)?.0.to_ascii_lowercase();
+        if matches!(&*value, "yes" | "true" | "1") {
+            return None;
+        }
+        let key = format!("loopback_users.{}", self.0.get(DEFAULT_USER)?.0);
+        self.0.remove(WEB_ACCESS);
+        Some(ConfLine::new(WEB_ACCESS, &key, "true"))
     }
 
     /// The variables for TLS that RabbitMQ's image had until 3.8, and that Testcontainers still sets. As there, they
