@@ -59,6 +59,7 @@ const SLOW_REPEATS: &[(&str, &[&str])] = &[
     ("cluster of two, priorities and lite topics at mqproxy", &["cluster of two, recipe of RocketMQ's masters"]),
     ("cluster soak of one node", &["never_lose forgetful", "full disk"]),
     ("follower: amqp_memory_share", &["follower: amqp_blocked", "full memory"]),
+    ("guides audit=all", &["guides"]),
     ("never_lose", &["never_lose forgetful"]),
     ("never_lose lying", &["cluster checks find the loss of a majority's data"]),
     ("never_lose queue options", &["never_lose queue options forgetful"]),
