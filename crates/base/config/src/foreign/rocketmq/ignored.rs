@@ -37,10 +37,15 @@ pub(super) fn outcome(key: &str, value: &str) -> KeyOutcome {
 
 /// Whether a key that RocketMQ does not have may be meant to restrict access, or to demand encryption.
 pub(super) fn may_be_safeguard(key: &str) -> bool {
-    let is_safeguard =
-        |name: &&str| spelling::may_be_safeguard(name) || RESTRICTING_KEYS.contains(name);
-    let safeguards = Vec::from_iter(KNOWN.names().chain(OF_PROXY.names()).filter(is_safeguard));
-    is_safeguard(&key) || spelling::mistyped(key, &safeguards).is_some()
+    static SAFEGUARDS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let names = KNOWN.names().chain(OF_PROXY.names());
+        names.filter(|name| is_safeguard(name)).collect()
+    });
+    is_safeguard(key) || spelling::mistyped(key, &SAFEGUARDS).is_some()
+}
+
+fn is_safeguard(name: &str) -> bool {
+    spelling::may_be_safeguard(name) || RESTRICTING_KEYS.contains(&name)
 }
 
 /// The key that fastjson reads for this spelling in `rmq-proxy.json`.
