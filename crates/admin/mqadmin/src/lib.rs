@@ -15,6 +15,7 @@ mod client;
 mod clients;
 pub mod connection;
 mod consumer;
+mod export;
 mod groups;
 mod java;
 mod message;
@@ -89,6 +90,8 @@ enum AdminCommand {
     AllocateMq(topics::AllocationOptions),
     /// Show the traffic and the backlog of each topic and group
     StatsAll(stats::TrafficOptions),
+    /// Write the settings of topics and groups to a file
+    ExportMetadata(export::ExportOptions),
     /// Create or change a consumer group
     UpdateSubGroup(groups::UpdateGroupOptions),
     /// Delete a consumer group
@@ -296,6 +299,7 @@ fn execute(line: AdminLine) -> Result<(), String> {
         AdminCommand::UpdateOrderConf(options) => name_servers::order(client, &options),
         AdminCommand::AllocateMq(options) => topics::allocate(client, &options),
         AdminCommand::StatsAll(options) => stats::traffic(client, &options),
+        AdminCommand::ExportMetadata(options) => export::metadata(client, &options),
         AdminCommand::UpdateSubGroup(options) => groups::update(client, &options),
         AdminCommand::DeleteSubGroup(options) => groups::delete(client, &options),
         AdminCommand::ConsumerProgress(options) => groups::progress(client, &options),

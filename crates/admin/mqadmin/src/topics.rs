@@ -397,7 +397,7 @@ pub fn allocate(client: &AdminClient, options: &AllocationOptions) -> Result<(),
 }
 
 /// Lays out compact JSON as fastjson does: with tabs, and no space after a colon.
-fn indented(json: &str) -> String {
+pub fn indented(json: &str) -> String {
     let (mut out, mut depth) = (String::new(), 0_usize);
     let (mut is_quoted, mut is_escaped, mut last) = (false, false, ' ');
     for letter in json.chars() {

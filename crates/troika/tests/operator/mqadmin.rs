@@ -127,6 +127,30 @@ fn a_script_sets_up_a_broker_without_pauses() {
 }
 
 #[test]
+fn an_export_has_only_the_topics_and_groups_of_applications() {
+    let world = AdminWorld::new("");
+    world.check(
+        r#"
+        updateTopic -c DefaultCluster -t T -r 2 -w 2 => 0 success
+        updateSubGroup -c DefaultCluster -g G => 0 success
+        updateTopic -b B -t %RETRY%G -r 1 -w 1 => 0 success
+        exportMetadata -c DefaultCluster -f out => 0 export out/metadata.json success
+        exportMetadata -b B -f out -t -s => 0 export out/topic.json success
+        "#,
+    );
+    let names = |file: &str, table: &str| {
+        let text = fs::read(world.home.0.path().join("out").join(file)).unwrap();
+        let file: serde_json::Value = serde_json::from_slice(&text).unwrap();
+        let names = file[table].as_object().into_iter().flatten();
+        Vec::from_iter(names.map(|it| it.0.clone())).join(" ")
+    };
+    assert_eq!(names("metadata.json", "topicConfigTable"), "T");
+    assert_eq!(names("metadata.json", "subscriptionGroupTable"), "G");
+    assert_eq!(names("topic.json", "topicConfigTable"), "%RETRY%G T");
+    assert_eq!(names("topic.json", "subscriptionGroupTable"), "");
+}
+
+#[test]
 fn requests_are_signed_with_the_keys_of_tools_yml() {
     let world = AdminWorld::new(
         "[[users]]\nname = 'ann'\nsecret_key = 'open sesame'\npassword = 'a password'\ntags = ['administrator']",

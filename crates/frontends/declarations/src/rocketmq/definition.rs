@@ -29,7 +29,7 @@ fn of_value<T: Json>(config: &Value) -> Result<T, String> {
 }
 
 /// Whether a topic or group of this name belongs to a broker.
-fn is_brokers_name(name: &str) -> bool {
+pub fn is_brokers_name(name: &str) -> bool {
     SYSTEM_PREFIXES.iter().any(|one| name.starts_with(one))
 }
 
