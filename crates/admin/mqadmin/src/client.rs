@@ -12,7 +12,7 @@ use config::plain_acl::{TOOLS_FILE, conf_folder_with, tool_keys};
 use remoting::body::{BrokerData, ClusterInfo, TopicList, TopicRouteData, from_slice};
 use remoting::client::RemotingClient;
 use remoting::json::Json;
-use remoting::{RequestCode, Version};
+use remoting::{RequestCode, ResponseCode, Version};
 use terminal::say::say;
 
 use crate::connection::{RemotingAnswer, RemotingConnection};
@@ -213,10 +213,19 @@ impl AdminClient {
 
     /// Its brokers are sorted by name.
     pub fn route(&self, topic: &str) -> Result<TopicRouteData, String> {
-        let mut route = self.unsorted_route(topic)?;
+        self.route_or_refusal(topic)?
+    }
+
+    /// The inner error is the name server's answer that it has no such topic.
+    pub fn route_or_refusal(&self, topic: &str) -> Result<Result<TopicRouteData, String>, String> {
+        let answer = self.ask_name_server(RequestCode::GetRouteInfoByTopic, &[("topic", topic)])?;
+        if answer.code == ResponseCode::TopicNotExist.to_wire() {
+            return Ok(Err(refusal(&answer)));
+        }
+        let mut route: TopicRouteData = decoded(&successful(answer)?)?;
         (route.broker_datas).sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
         (route.queue_datas).sort_by(|a, b| a.broker_name.cmp(&b.broker_name));
-        Ok(route)
+        Ok(Ok(route))
     }
 }
 

@@ -9,7 +9,7 @@ use declarations::rocketmq::topic::{DEAD_PREFIX, INHERIT, READ, RETRY_PREFIX, TE
 use remoting::RequestCode;
 use remoting::body::{GroupList, MessageQueue, QueueData, TopicConfig, TopicStatsTable, to_vec};
 use remoting::java::java_string_hash;
-use terminal::say::say;
+use terminal::say::{complain_plainly, say};
 
 use super::client::{AdminClient, MASTER, at_each, readable};
 use super::connection::WAIT_MAX;
@@ -340,7 +340,14 @@ pub fn list(client: &AdminClient, options: &TopicListOptions) -> Result<(), Stri
 }
 
 pub fn route(client: &AdminClient, options: &TopicRouteOptions) -> Result<(), String> {
-    let route = client.route(&options.topic)?;
+    // Scripts ask in this way whether a topic exists. They read the text, and take a failure for an outage.
+    let route = match client.route_or_refusal(&options.topic)? {
+        Ok(route) => route,
+        Err(missing) => {
+            complain_plainly(&format!("mqadmin: {missing}"));
+            return Ok(());
+        }
+    };
     if !options.list {
         say!("{}", indented(&String::from_utf8_lossy(&to_vec(&route))));
         return Ok(());

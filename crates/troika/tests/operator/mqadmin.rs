@@ -114,7 +114,8 @@ fn a_script_sets_up_a_broker_without_pauses() {
         deleteSubGroup -c DefaultCluster -g G => 0 delete subscription group [G] from broker [B] in cluster
         deleteTopic -c DefaultCluster -t T => 0 delete topic [T] from NameServer success.
         topicStatus -t T -c DefaultCluster => 1 CODE: 17
-        topicRoute -t None => 1 CODE: 17 DESC: No topic route info
+        topicRoute -t None => 0 CODE: 17 DESC: No topic route info
+        topicRoute -t T -n 127.0.0.1:1 => 1 connect to 127.0.0.1:1 failed
         brokerStatus -c DefaultCluster => 0 B brokerActive : true
         updateBrokerConfig -b B -k autoCreateTopicEnable -v false => 0 update broker config success, B
         getBrokerConfig -c DefaultCluster => 0 ============Master: B============

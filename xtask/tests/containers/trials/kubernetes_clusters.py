@@ -20,7 +20,9 @@ def mqadmin(words: str, names: str = NAME_SERVERS[0]) -> str:
 
 def wait_for_route(cluster: kubernetes.Cluster, *brokers: str) -> None:
     def listed(names: str) -> set[str]:
-        route = yaml.safe_load(mqadmin("topicRoute -t orders", names).replace("\t", " "))
+        text = mqadmin("topicRoute -t orders", names)
+        assert "queueDatas" in text, text
+        route = yaml.safe_load(text.replace("\t", " "))
         return {queues["brokerName"] for queues in route["queueDatas"]}
     cluster.until(lambda: all(listed(names) == set(brokers) for names in NAME_SERVERS))
 

@@ -16,7 +16,9 @@ def typed(mark: str) -> str:
 
 def permissions(tool: Container) -> dict[str, int]:
     """Those of the topic's queues in the route, by broker name."""
-    route = yaml.safe_load(tool.execute("mqadmin topicRoute -t Orders").replace("\t", " "))
+    text = tool.execute("mqadmin topicRoute -t Orders")
+    assert "queueDatas" in text, text
+    route = yaml.safe_load(text.replace("\t", " "))
     return {queues["brokerName"]: queues["perm"] for queues in route["queueDatas"]}
 
 
