@@ -82,6 +82,17 @@ pub fn is_general(rule: &AccessRule) -> bool {
 
 /// Refuses a name or prefix that would never match: a denial with it would protect nothing.
 pub fn check_name(kind: RuledKind, name: &str) -> Result<(), RefusalReason> {
+    check_spelling(name)?;
+    if kind == RuledKind::Address && name.starts_with(topic::RETRY_PREFIX) {
+        let shown = quoted(name);
+        return Err(
+            format!("{shown} is a retry topic: it has the permissions of its group").into(),
+        );
+    }
+    Ok(())
+}
+
+fn check_spelling(name: &str) -> Result<(), RefusalReason> {
     let shown = quoted(name);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || !topic::is_legal(name) {
         let text = format!(
@@ -91,12 +102,7 @@ pub fn check_name(kind: RuledKind, name: &str) -> Result<(), RefusalReason> {
         let limit = (name.len() > NAME_BYTES_MAX).then_some(Limit::NAME);
         return Err(RefusalReason { text, limit });
     }
-    match kind == RuledKind::Address && name.starts_with(topic::RETRY_PREFIX) {
-        true => {
-            Err(format!("{shown} is a retry topic: it has the permissions of its group").into())
-        }
-        false => Ok(()),
-    }
+    Ok(())
 }
 
 /// A rule for a resource that allows no operation yet.
@@ -113,7 +119,7 @@ pub fn rule_for(layer: AccessLayer, resource: &str) -> Result<AccessRule, Refusa
     let kind = value_of("resource type", &KINDS, kind)?;
     let prefix = name.strip_suffix('*');
     if name != "*" {
-        check_name(kind, prefix.unwrap_or(name))?;
+        check_spelling(prefix.unwrap_or(name))?;
     }
     Ok(AccessRule {
         name: prefix.unwrap_or(name).into(),
@@ -135,6 +141,10 @@ pub fn identity(rule: &AccessRule) -> (AccessLayer, Option<RuledKind>, &str, boo
 pub fn rule_of(layer: AccessLayer, entry: &AclEntryInfo) -> Result<AccessRule, RefusalReason> {
     let mut rule = rule_for(layer, &entry.resource)?;
     rule.allows = value_of("decision", &DECISIONS, &entry.decision)?;
+    // Scripts allow a group's retry topic beside the group. As in Apache, the group's entry decides.
+    if let Some(kind) = rule.kind.filter(|_| !rule.allows && !is_general(&rule)) {
+        check_name(kind, &rule.name)?;
+    }
     for action in &entry.actions {
         let operation = value_of("action", &ACTIONS, action)?;
         if !rule.operations.contains(&operation) {

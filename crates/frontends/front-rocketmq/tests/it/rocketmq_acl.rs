@@ -174,7 +174,10 @@ fn entries_decide_by_precedence_and_grant_no_more_than_they_say() {
 #[test]
 fn retries_belong_to_the_group_and_dead_letters_do_not() {
     let mut it = AclWorld::new();
-    it.add(&["Custom Group:CG Sub Allow"]);
+    it.add(&[
+        "Custom Group:CG Sub Allow",
+        "Custom Topic:%RETRY%other Sub Allow",
+    ]);
     let topics = [
         "%RETRY%CG",
         "%RETRY%other",
