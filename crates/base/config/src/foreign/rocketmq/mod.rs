@@ -53,7 +53,7 @@ pub use launch::{
     name_servers, state_folder,
 };
 pub use printed::properties;
-pub use proxy_file::{InnerCredentials, ProxyFile, ProxyOptions};
+pub use proxy_file::{InnerCredentials, ProxyCertificate, ProxyFile, ProxyOptions};
 pub use store::claim_store;
 pub(crate) use store::{COMMIT_LOG_KEY, check_data_dir};
 
@@ -126,6 +126,10 @@ impl ForeignSettings {
         let named = section.and_then(|section| section.remove("file"));
         let named = named.as_ref().and_then(Value::as_str).map(PathBuf::from);
         let file = launch.and_then(|it| it.file.clone()).or(named);
+        // As in RocketMQ, the proxy's file comes before Java's properties.
+        if let Some(certificate) = launch.and_then(|it| it.proxy.certificate.as_ref()) {
+            self.apply(certificate.settings(), table)?;
+        }
         if launch.is_some() || file.is_some() {
             let part = launch.map_or(RocketmqPart::Broker, |it| it.part);
             self.apply(

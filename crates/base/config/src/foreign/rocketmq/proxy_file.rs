@@ -8,12 +8,12 @@ use notations::text::Charset;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::{Map, Value};
 
-use super::launch::name_servers;
+use super::launch::{installed_file, name_servers};
 use super::{ignored, lenient_json};
 use crate::foreign::KeyOutcome::{self, Omitted, Refused, Taken};
 use crate::foreign::regular_file::read_regular;
 use crate::foreign::{TranslatedKey, TranslatedSettings};
-use crate::{ConfigError, ListenHost};
+use crate::{ConfigError, ListenHost, SecretKey};
 
 /// With these, Apache's proxy asks clients for credentials.
 const ACCESS_KEYS: [&str; 4] = [
@@ -24,6 +24,7 @@ const ACCESS_KEYS: [&str; 4] = [
 ];
 const INNER_KEY: &str = "innerClientAuthenticationCredentials";
 const SIGNING_KEY: &str = "enableAclRpcHookForClusterMode";
+const TEST_MODE_KEY: &str = "tlsTestModeEnable";
 const CONTRADICTED: &str = "it may concern security, and is repeated with another value; keep one";
 const NESTED: &str = "a key inside it may concern security, and the proxy reads only the top level; move or remove it";
 /// A report shows this much of a key.
@@ -56,6 +57,41 @@ pub struct ProxyOptions {
     pub inner: Option<InnerCredentials>,
     /// The inner credentials stand in for those that a client need not have.
     pub signs_for_clients: bool,
+    /// `None` in the test mode of TLS, which is the default.
+    pub certificate: Option<ProxyCertificate>,
+}
+
+/// The files with which the proxy serves TLS.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ProxyCertificate {
+    certificate: String,
+    key: String,
+    password: Option<SecretKey>,
+}
+
+impl ProxyCertificate {
+    /// The files that Apache's proxy reads unless keys name others.
+    fn installed() -> ProxyCertificate {
+        let [certificate, key] = ["tls/rocketmq.crt", "tls/rocketmq.key"].map(|name| {
+            let path = installed_file(name).unwrap_or_else(|| Path::new("conf").join(name));
+            path.to_string_lossy().into_owned()
+        });
+        ProxyCertificate {
+            certificate,
+            key,
+            password: None,
+        }
+    }
+
+    pub fn settings(&self) -> TranslatedSettings {
+        let mut found = TranslatedSettings::default();
+        found.set("tls.certificate", self.certificate.as_str().into(), "");
+        found.set("tls.key", self.key.as_str().into(), "");
+        if let Some(SecretKey(password)) = &self.password {
+            found.set("tls.key_password", password.as_str().into(), "");
+        }
+        found
+    }
 }
 
 /// The proxy's own user at the brokers.
@@ -144,9 +180,10 @@ impl ProxyFile {
         let fields = fields
             .iter()
             .map(|(written, value)| (written, ignored::proxy_key(written), value));
-        // The meaning of the switch depends on the credentials.
-        let (switch, others): (Vec<_>, Vec<_>) = fields.partition(|it| it.1 == SIGNING_KEY);
-        for (written, key, value) in others.into_iter().chain(switch) {
+        // The meaning of the files of TLS depends on the test mode, and that of signing on the credentials.
+        let mut fields = Vec::from_iter(fields);
+        fields.sort_by_key(|it| (it.1 != TEST_MODE_KEY, it.1 == SIGNING_KEY));
+        for (written, key, value) in fields {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), String::from);
@@ -225,14 +262,31 @@ impl ProxyFile {
                 self.options.needs_permissions |= key != "authenticationEnabled";
                 "a demand for the credentials of the proxy's clients"
             }
-            "tlsTestModeEnable" if !is_on(text)? => {
-                return Err(
-                    "set tls.certificate and tls.key for this process, and remove this key".into(),
-                );
+            TEST_MODE_KEY if !is_on(text)? => {
+                self.options.certificate = Some(ProxyCertificate::installed());
+                "the switch for the certificate of tlsCertPath"
             }
-            _ if ACCESS_KEYS.contains(&key)
-                || [SIGNING_KEY, "tlsTestModeEnable"].contains(&key) =>
-            {
+            "tlsCertPath" | "tlsKeyPath" | "tlsKeyPassword" => {
+                let Some(files) = &mut self.options.certificate else {
+                    let why = format!("as in RocketMQ, it needs {TEST_MODE_KEY}=false");
+                    return Ok(Omitted(why));
+                };
+                match key {
+                    "tlsCertPath" => {
+                        files.certificate = text.into();
+                        "tls.certificate"
+                    }
+                    "tlsKeyPath" => {
+                        files.key = text.into();
+                        "tls.key"
+                    }
+                    _ => {
+                        files.password = (!text.trim().is_empty()).then(|| SecretKey(text.into()));
+                        "tls.key_password"
+                    }
+                }
+            }
+            _ if ACCESS_KEYS.contains(&key) || [SIGNING_KEY, TEST_MODE_KEY].contains(&key) => {
                 "the default, which needs no setting"
             }
             _ => return Ok(super::proxy_key_outcome(key, text)),
@@ -273,6 +327,21 @@ fn ports_are_taken_and_no_safeguard_is_dropped() {
     assert!(file.grpc_port == Some(9081) && file.options.needs_permissions);
     assert!(read("{namesrvAddr: null}").unwrap().name_servers.is_empty());
     read(r#"{"aclEnable": 0, "colour": 1, "tlsTestModeEnable": "TRUE"}"#).unwrap();
+    let tls = |mode: bool| {
+        let text =
+            format!("{{tlsCertPath: '/c', tlsKeyPassword: 'sesame', tlsTestModeEnable: {mode}}}");
+        let file = read(&text).unwrap();
+        assert!(!format!("{file:?}").contains("sesame"));
+        file.options.certificate.map(|it| it.settings().to_toml())
+    };
+    assert_eq!(tls(true), None);
+    for part in [
+        "certificate = \"/c\"",
+        "conf/tls/rocketmq.key",
+        "key_password",
+    ] {
+        assert!(tls(false).unwrap().contains(part), "{part}");
+    }
     read(r#"{"enableACL": true, "enableACL": true, "a": 1, "a": {"colour": 2}}"#).unwrap();
     for (text, error) in [
         (
@@ -292,7 +361,6 @@ fn ports_are_taken_and_no_safeguard_is_dropped() {
             "accessKey and secretKey",
         ),
         (r#"{"remotingAccessAddr": "a,b"}"#, "nor a host name"),
-        (r#"{"tlsTestModeEnable": false}"#, "tls.certificate"),
         (r#"{"grpcServerPort": 70000}"#, "must be a port"),
         (r#""sesame""#, "line 1: it must be a JSON object"),
     ] {
