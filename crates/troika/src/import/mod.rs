@@ -8,12 +8,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use config::foreign::rocketmq::{self, ImportedCluster};
+use config::foreign::rocketmq::{self, ImportedCluster, ProxyFile};
 use config::foreign::{KeyOutcome, TranslatedSettings, activemq};
-use config::{ConfigError, ServerConfig};
+use config::{ConfigError, ConfigOverride, ServerConfig};
 use terminal::say::{complain, complain_plainly, print};
 
 use verdict::ImportVerdict;
+
+/// So begins the error for a slave without name servers.
+const NO_MASTER: &str = "a slave cannot find its master";
 
 /// Print the troika.toml that is equivalent to a rabbitmq.conf, an activemq.xml or a broker.conf
 ///
@@ -23,8 +26,8 @@ use verdict::ImportVerdict;
 /// the troika.toml of each node of a cluster.
 #[derive(Args)]
 pub struct ImportOptions {
-    /// A rabbitmq.conf, a directory like /etc/rabbitmq, an activemq.xml, ActiveMQ's directory, a broker.conf, or
-    /// the files of RocketMQ's masters and slaves or their directory
+    /// A rabbitmq.conf, a directory like /etc/rabbitmq, an activemq.xml, ActiveMQ's directory, a broker.conf,
+    /// an rmq-proxy.json, or the files of RocketMQ's masters and slaves or their directory
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// The names of the three nodes of that cluster [default: each brokerIP1, else node1,node2,node3]
@@ -49,8 +52,10 @@ pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
         }
         _ => None,
     };
+    let is_single = options.nodes.is_empty() && options.node.is_none();
     let verdict = match files.as_deref().unwrap_or(&options.files) {
-        [file] if options.nodes.is_empty() && options.node.is_none() => import_file(file)?,
+        [file] if is_single && is_of_proxy(file) => import_proxy(file)?,
+        [file] if is_single => import_file(file)?,
         files => import_cluster(files, options)?,
     };
     complain_plainly(&verdict.to_string());
@@ -61,17 +66,46 @@ pub fn import(options: &ImportOptions) -> Result<ExitCode, String> {
     })
 }
 
+/// Whether it has a name like RocketMQ's `rmq-proxy.json`.
+fn is_of_proxy(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    name.ends_with(".json") && name.to_ascii_lowercase().contains("proxy")
+}
+
+/// It prints no settings, because a `troika.toml` cannot replace this file.
+fn import_proxy(file: &Path) -> Result<ImportVerdict, String> {
+    let proxy = match ProxyFile::read(file) {
+        Ok(proxy) => proxy,
+        Err(error) => return verdict_of_error(&error),
+    };
+    let certificate = proxy.options.certificate;
+    let mut translation = certificate.map(|it| it.settings()).unwrap_or_default();
+    translation.keys = proxy.keys;
+    report(&translation);
+    complain_plainly("note: keep this file, and give it to mqproxy or mqbroker with -pc");
+    let mut verdict = ImportVerdict::of(&translation);
+    if let Some(config) = parse_printed(&translation.to_toml(), &mut verdict) {
+        machine::check(&config, &mut verdict);
+    }
+    Ok(verdict)
+}
+
+/// A file that cannot be opened gets no verdict.
+fn verdict_of_error(error: &ConfigError) -> Result<ImportVerdict, String> {
+    if let ConfigError::Unreadable { .. } = error {
+        return Err(error.to_string());
+    }
+    let mut verdict = ImportVerdict::default();
+    complain(format_args!("{error}"));
+    verdict.add_obstacle(error.to_string());
+    Ok(verdict)
+}
+
 fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     let variables = rabbitmq::variables(file);
     let translation = match TranslatedSettings::with_variables(file, &variables) {
         Ok(translation) => translation.with_plugins_of(file),
-        Err(error @ ConfigError::Unreadable { .. }) => return Err(error.to_string()),
-        Err(error) => {
-            let mut verdict = ImportVerdict::default();
-            complain(format_args!("{error}"));
-            verdict.add_obstacle(error.to_string());
-            return Ok(verdict);
-        }
+        Err(error) => return verdict_of_error(&error),
     };
     // The verdict is about a server that starts from the files, which can say more than the printed text.
     let mut verdict = ImportVerdict::of(&translation);
@@ -150,7 +184,23 @@ fn parse_printed(text: &str, verdict: &mut ImportVerdict) -> Option<ServerConfig
         ));
         return None;
     }
+    // Set-ups name the name servers on the command line, so a slave's file need not.
+    let with_name_servers = |error: ConfigError| {
+        if !error.to_string().contains(NO_MASTER) {
+            return Err(error);
+        }
+        verdict
+            .add_condition("this slave finds its master only if mqbroker has -n or NAMESRV_ADDR");
+        let (key, value) = ("rocketmq.name_servers", vec!["127.0.0.1:9876"].into());
+        ServerConfig::parse(
+            Path::new("troika.toml"),
+            text,
+            [],
+            [ConfigOverride { key, value }],
+        )
+    };
     parse(text)
+        .or_else(with_name_servers)
         .inspect_err(|error| {
             complain(format_args!(
                 "a server would refuse the printed configuration: {error}"

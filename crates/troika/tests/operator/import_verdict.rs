@@ -57,6 +57,20 @@ fn a_database_needs_a_cluster_and_an_embedded_broker_cannot_switch() {
 }
 
 #[test]
+fn a_slave_without_name_servers_and_the_file_of_a_proxy_work() {
+    let slave = "brokerRole=SLAVE\nbrokerId=1\ncleanFileForciblyEnable=false";
+    let parts = ["it works as it is", "-n or NAMESRV_ADDR"];
+    check(&[("slave.conf", slave)], [0, 0], &parts);
+    for (text, codes, part) in [
+        ("{grpcServerPort: 9081}", [0, 0], "it works as it is."),
+        ("{tlsTestModeEnable: false}", [0, 4], "rocketmq.crt"),
+        ("{enableACL: 'on'}", [1, 1], "it does not work"),
+    ] {
+        check(&[("rmq-proxy.json", text)], codes, &[part]);
+    }
+}
+
+#[test]
 fn a_refused_key_or_a_broken_file_does_not_work() {
     check(
         &[("rabbitmq.conf", "auth_backends.1 = amqp")],
