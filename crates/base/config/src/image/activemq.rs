@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-use crate::activemq::{ACTIVEMQ_ONLY_TAG, CONSOLE_SUFFIX, GROUP_TAG_PREFIX, HTTP_ONLY_TAG};
+use crate::activemq::{
+    ACTIVEMQ_ONLY_TAG, CONSOLE_SUFFIX, CONSOLE_TAG, GROUP_TAG_PREFIX, HTTP_ONLY_TAG,
+};
 use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
 use crate::foreign::activemq::{XmlSurroundings, find, translate_console};
 use crate::foreign::{TranslatedKey, TranslatedSettings};
@@ -94,6 +96,13 @@ pub(super) fn set_console_apart(found: &mut TranslatedSettings, names: &[String]
             found.append(LOCAL_USERS, [apart].into_iter(), "environment");
         }
     }
+}
+
+/// Whether this is a user of Jetty's realm whose name the variables have, too. ActiveMQ's images edit that file.
+pub(super) fn replaces(found: &TranslatedSettings, user: &Value) -> bool {
+    let first_tag = user.get("tags").and_then(|it| it.get(0)?.as_str());
+    let mut accounts = found.users.iter();
+    first_tag == Some(CONSOLE_TAG) && accounts.any(|it| it.get("name") == user.get("name"))
 }
 
 /// The file that a container has mounted. Paths are below `root`.

@@ -441,6 +441,30 @@ fn a_realm_without_activemq_xml_replaces_the_default_users() {
     }
 }
 
+#[test]
+fn the_password_of_a_variable_replaces_that_of_the_realm() {
+    let container = TestContainer::new();
+    container.write(
+        "conf/jetty-realm.properties",
+        "admin: admin, admin\nops: sesame, admin",
+    );
+    let folder = container.path("conf");
+    let text = format!(
+        "ACTIVEMQ_CONF={} ACTIVEMQ_WEB_PASSWORD=strong",
+        folder.display()
+    );
+    let password = |name: &str| {
+        let mut users = load(&container, &text).unwrap().users.into_iter();
+        users.find(|it| it.name == name).unwrap().password
+    };
+    let expected = Some(crate::PasswordConfig::Clear("strong".into()));
+    assert_eq!(password("admin"), expected);
+    let xml = "<beans><broker><plugins><simpleAuthenticationPlugin/></plugins></broker>\
+        <import resource='jetty.xml'/></beans>";
+    container.write("conf/activemq.xml", xml);
+    assert_eq!(password("admin@console"), expected);
+}
+
 fn exposed(config: &ServerConfig) -> String {
     Vec::from_iter(config.listeners.exposed().map(|(name, _)| name.as_str())).join(" ")
 }
