@@ -67,13 +67,14 @@ impl ApiNode {
         passwords: Arc<PasswordChecker>,
         config: &ServerConfig,
     ) -> ApiNode {
-        let remote_logins = Arc::clone(&control.remote_logins);
+        let mut logins = Logins::new(passwords, Arc::clone(&control.remote_logins));
+        logins.console_networks = config.http.activemq_networks.clone();
         ApiNode {
             forwarding: control.forwarding.clone(),
             control: control.without_forwarding(),
             members: MemberSurvey::default(),
             memory: HttpMemory::default(),
-            logins: Logins::new(passwords, remote_logins),
+            logins,
             known_users: KnownUsers::default(),
             sessions: ConsoleSessions::new(&config.http, control.forwarding.is_some()),
             events: ConsoleEvents::default(),

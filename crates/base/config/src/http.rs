@@ -30,6 +30,7 @@ section! {
         /// The default user `guest` may use ActiveMQ's HTTP API with its default password.
         activemq_default_guest: bool = true;
         /// The port `listeners.activemq_api` serves only this machine and these networks.
+        /// At the other HTTP ports, the same holds for the users with the tag `console`.
         #[serde(with = "list::optional")]
         activemq_networks: Option<Vec<Network>>, kind(Kind::NETWORKS), unset("all");
         /// The page at `http.metrics_path` has the metrics of each object, like that at `/per-object` below it.

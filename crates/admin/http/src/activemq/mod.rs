@@ -77,7 +77,7 @@ pub(super) fn has_path(path: &str) -> bool {
 pub(super) fn refuse_unlisted(networks: &[Network], remote: SocketAddr) -> Option<String> {
     let address = remote.ip().to_canonical();
     let is_listed = address.is_loopback() || networks.iter().any(|it| it.contains(address));
-    (!is_listed).then(|| format!("{address} is not in http.activemq_networks\n"))
+    (!is_listed).then(|| format!("{address} is not in http.activemq_networks"))
 }
 
 /// What all requests share.

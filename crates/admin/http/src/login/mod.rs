@@ -19,6 +19,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
 use broker::topology::{Topology, TopologyScope, UserSpec};
+use config::activemq::CONSOLE_TAG;
+use config::networks::Network;
 use config::trust::with_remedy;
 use gateway::access::{BACKEND_SILENT, User};
 use gateway::guard::StoredRights;
@@ -32,6 +34,7 @@ use server::auth::password_checker::{PasswordAttempt, PasswordChecker};
 use server::auth::remote_logins::RemoteLogins;
 use server::logs::throttle::LogThrottle;
 
+use super::activemq::refuse_unlisted;
 use super::reply::ApiError;
 use super::request::HttpPeer;
 use checked_sessions::CheckedSessions;
@@ -180,6 +183,8 @@ pub(super) enum ForwardedLogin {
 pub(super) struct Logins {
     pub passwords: Arc<PasswordChecker>,
     remote: Arc<RemoteLogins>,
+    /// `http.activemq_networks`, which restricts the users of Jetty's realm at every port.
+    pub console_networks: Option<Vec<Network>>,
     guesses: Mutex<LoginThrottle>,
     /// The different passwords that this node has forwarded without knowing them.
     forwarded_guesses: Mutex<LoginThrottle>,
@@ -199,6 +204,7 @@ impl Logins {
                 LoginEntrance::Api,
             )),
             remote,
+            console_networks: None,
             forwarded_guesses: Mutex::default(),
             checked_sessions: CheckedSessions::default(),
             refused_log: Mutex::default(),
@@ -411,6 +417,13 @@ impl Logins {
                 remedy.as_deref(),
             )));
         }
+        if let Some(networks) = &self.console_networks
+            && user.tags.iter().any(|tag| **tag == *CONSOLE_TAG)
+            && let Some(reason) = refuse_unlisted(networks, peer.remote)
+        {
+            self.log_refused(peer.remote, name, &reason);
+            return Err(ApiError::wrong_credentials());
+        }
         Ok(ApiUser::of(User::stored(user)))
     }
 
@@ -548,6 +561,31 @@ mod tests {
             ([10, 0, 0, 1], 1).into(),
             false,
         )
+    }
+
+    #[test]
+    fn a_user_of_jettys_realm_logs_in_only_from_its_networks() {
+        let mut logins = Logins::new(Arc::new(PasswordChecker::new().unwrap()), Arc::default());
+        logins.console_networks = Some(vec!["10.0.0.7".parse().unwrap()]);
+        let mut topology = Topology::new(&[], |_| None, Default::default());
+        for (tag, host, is_admitted) in [
+            (CONSOLE_TAG, 7, true),
+            (CONSOLE_TAG, 8, false),
+            ("other", 8, true),
+        ] {
+            let mut ann =
+                UserSpec::configured("ann", &config::password::fast_hash(b"right").unwrap());
+            ann.tags = vec![tag.into()];
+            topology.apply(&broker::topology::TopologyFact::UserSet(ann));
+            let user = logins.log_in(
+                "ann",
+                "right",
+                GuessCount::Open,
+                &topology,
+                &remote_peer(host),
+            );
+            assert_eq!(user.is_ok(), is_admitted, "{tag} {host}");
+        }
     }
 
     #[test]
