@@ -23,9 +23,11 @@ rocketmq_scripts='mqadmin mqbroker mqcontroller mqnamesrv mqproxy mqshutdown too
 rocketmq_home=usr/share/troika/rocketmq
 # The last release of each line. A link for each release makes all their paths the same.
 rocketmq_releases='4.2.0 4.3.2 4.4.0 4.5.2 4.6.1 4.7.1 4.8.0 4.9.8 5.0.0 5.1.4 5.2.0 5.3.4 5.4.2 5.5.2'
-# What health checks and start scripts use of BusyBox.
-applets='awk base64 basename cat chmod chown cp cut date dirname echo false find grep head hostname id kill ln ls
-    mkdir mv pidof ps rm sed seq sleep tail tee test touch tr true wc wget which'
+# What scripts expect of any Linux, as far as BusyBox has it.
+applets='awk base64 basename cat chgrp chmod chown cmp cp cut date dd df diff dirname du echo egrep expr false fgrep
+    find grep gunzip gzip head hostname id kill ln ls md5sum mkdir mkfifo mktemp mv nproc od paste pidof printf ps pwd
+    readlink realpath rm rmdir sed seq sha1sum sha256sum sha512sum sleep sort stat su sync tac tail tar tee test touch
+    tr true uname uniq wc wget which whoami xargs yes'
 
 # What an image without a base needs. Debian has its own, and its /bin and /lib are links that no folder may replace.
 system() {
@@ -45,6 +47,7 @@ system() {
     script curl curl
     script nc nc
     script netstat netstat
+    script nohup nohup
     script runuser runuser
     link /usr/bin/activemq bin/activemq
     link /usr/bin/mqshutdown bin/mqshutdown

@@ -6,13 +6,13 @@ x-check:
 services:
   names:
     image: troika:0.6.0
-    command: sh mqnamesrv
+    command: su rocketmq -s /bin/bash -c 'mktemp | sort | xargs rm && exec nohup sh mqnamesrv'
     environment: [TROIKA_TRUST=private]
     ports: ["9876:9876"]
     healthcheck: {test: "timeout 9 sh -c 'echo > /dev/tcp/localhost/9876' && env A=1 sh -c '</dev/tcp/localhost/9876'"}
   proxy:
     image: troika:0.6.0
-    command: runuser -u rocketmq -- sh mqproxy
+    command: runuser -u rocketmq -p -- sh mqproxy
     user: root
     environment: [TROIKA_TRUST=private, "NAMESRV_ADDR=names:9876"]
     ports: ["9081:9081"]
