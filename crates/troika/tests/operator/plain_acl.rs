@@ -283,7 +283,7 @@ fn imported_definitions_give_an_account_its_secret_and_its_rights() {
     let _master = it.start("m");
     let rights = json!({ "defaultGroupPerm": "SUB", "topicPerms": ["news=PUB|SUB"] });
     let definitions = json!({
-        "users": [{ "name": "newcomer", "secret_key": "its-secret", "tags": [] }],
+        "users": [{ "name": "newcomer", "secret_key": "its-secret", "tags": ["acl-account"] }],
         "permissions": [
             { "user": "newcomer", "vhost": "/", "configure": "", "write": "", "read": "", "rocketmq_account": rights },
         ],

@@ -219,7 +219,6 @@ impl ConnectionParts {
             Code::GetBrokerConfig
             | Code::GetBrokerRuntimeInfo
             | Code::GetAllDelayOffset
-            | Code::GetBrokerHaStatus
                 if !scope.caller.rights().may_inspect_broker(scope.cx) =>
             {
                 let remark = "no permission: this request needs a user with the tag administrator or monitoring, or \

@@ -568,7 +568,6 @@ fn the_settings_and_the_state_of_the_broker_need_a_right_for_the_whole_cluster()
             Code::GetBrokerConfig,
             Code::GetBrokerRuntimeInfo,
             Code::GetAllDelayOffset,
-            Code::GetBrokerHaStatus,
         ];
         requests.map(|code| it.user.request(&mut it.world, code, &[], &[]).code)
     };
@@ -584,15 +583,15 @@ fn the_settings_and_the_state_of_the_broker_need_a_right_for_the_whole_cluster()
     ] {
         let mut it = AclWorld::new();
         it.add(entries);
-        assert_eq!(codes(&mut it), [code; 4], "{entries:?}");
+        assert_eq!(codes(&mut it), [code; 3], "{entries:?}");
         let body = json!({"userType": "Super"});
         assert_eq!(it.set_user(Code::AuthUpdateUser, &body).code, 0);
-        assert_eq!(codes(&mut it), [0; 4], "{entries:?}");
+        assert_eq!(codes(&mut it), [0; 3], "{entries:?}");
     }
     let mut it = AclWorld::on(harness(), "account");
     let account = [("accessKey", "account"), ("secretKey", SIGNING_SECRET)];
     assert_eq!(it.ask(Code::UpdateAndCreateAclConfig, &account).code, 0);
-    assert_eq!(codes(&mut it), [0; 4]);
+    assert_eq!(codes(&mut it), [0; 3]);
 }
 
 #[test]

@@ -169,6 +169,7 @@ fn the_hours_need_an_administrator() {
             .code,
         16
     );
+    broker.client = RocketmqTestClient::new(&mut broker.world);
     assert_eq!(broker.setting("fileReservedTime"), "72");
 }
 

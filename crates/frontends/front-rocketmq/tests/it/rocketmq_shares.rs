@@ -120,6 +120,7 @@ const OF_ANY_SURVEY: [(&str, &str); 10] = [
 #[test]
 fn surveys_of_one_user_take_turns_and_another_user_passes_them() {
     let mut world = with_offset();
+    world.permit_everything();
     let mut other = connect(&mut world, "admin");
     let mut busy = RocketmqTestClient::new(&mut world);
     for code in [
