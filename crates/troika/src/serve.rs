@@ -114,6 +114,11 @@ impl ServeOptions {
 /// Inserts `serve` if there is no command, but an option that only `serve` has: `troika --amqp-port
 /// 5673` starts a server.
 pub fn with_implied_command(mut words: Vec<OsString>) -> Vec<OsString> {
+    // Most calls begin with a command, and need not build the options.
+    let is_option = |word: &OsString| word.as_encoded_bytes().starts_with(b"--");
+    if !words.get(1).is_some_and(is_option) {
+        return words;
+    }
     let serve = ServeOptions::augment_args(Command::new("serve"));
     let asking = cli::ServerOptions::augment_args(Command::new("troika"));
     let mut is_implied = false;
