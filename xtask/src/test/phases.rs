@@ -65,7 +65,16 @@ impl TestPhase {
     }
 
     /// Runs a command from [`TestPhase::command`], and passes on each line of its output and errors.
-    pub fn read(&self, command: &mut Command, mut each: impl FnMut(&str)) -> Result<(), String> {
+    pub fn read(&self, command: &mut Command, each: impl FnMut(&str)) -> Result<(), String> {
+        self.measure(command, each).map(drop)
+    }
+
+    /// As [`TestPhase::read`]. Returns the CPU time of the command.
+    pub fn measure(
+        &self,
+        command: &mut Command,
+        mut each: impl FnMut(&str),
+    ) -> Result<Duration, String> {
         let words: Vec<_> = command
             .get_args()
             .skip(3)
@@ -95,7 +104,7 @@ impl TestPhase {
         let cpu = lines.nth(1).map_or(Duration::ZERO, |line| cpu_time(&line));
         *self.cpu.lock().expect("no panic") += cpu;
         match child.wait().map_err(failed)? {
-            status if status.success() => Ok(()),
+            status if status.success() => Ok(cpu),
             status => Err(format!("{shown} ended with {status}")),
         }
     }

@@ -194,9 +194,12 @@ impl<'a> RustTests<'a> {
         totals: &Mutex<RustTotals>,
     ) {
         let (name, mut lines) = (program.target.name(), Vec::new());
-        let outcome = phase.read(self.command(phase, program).args(tests), |line| {
+        let outcome = phase.measure(self.command(phase, program).args(tests), |line| {
             lines.push(line.to_owned())
         });
+        let count = tests.len();
+        let outcome =
+            outcome.map(|cpu| println!("{name}: {count} tests, CPU {:.1} s", cpu.as_secs_f64()));
         let passed = totals
             .lock()
             .expect("no panic")
