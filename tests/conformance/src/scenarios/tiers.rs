@@ -23,6 +23,9 @@ const SLOW_REPEATS: &[(&str, &[&str])] = &[
     ("amqp_memory_share", &["full memory"]),
     ("ansible_collection", &["management_tool", "guide docs/reference/tools.md"]),
     ("cluster an old site stops when one node meets the successor", &["cluster a second site"]),
+    ("cluster confirms resume after a kill of the leader", &[
+        "cluster keeps the confirmed messages of pika after kills of the leader",
+    ]),
     ("cluster faults", &[
         "cluster a power failure of all nodes loses nothing confirmed",
         "cluster any partition, also one-way, heals without a command",
@@ -57,6 +60,10 @@ const SLOW_REPEATS: &[(&str, &[&str])] = &[
     ]),
     ("cluster of two, Spring Cloud Alibaba's binder at mqproxy", &["cluster of two, recipe of RocketMQ's masters"]),
     ("cluster of two, priorities and lite topics at mqproxy", &["cluster of two, recipe of RocketMQ's masters"]),
+    ("cluster pair recipe of RabbitMQ", &[
+        "cluster cluster recipe of RabbitMQ",
+        "cluster two machines as in the manual",
+    ]),
     ("cluster soak of one node", &["never_lose forgetful", "full disk"]),
     ("follower: amqp_memory_share", &["follower: amqp_blocked", "full memory"]),
     ("guides audit=all", &["guides"]),
@@ -64,6 +71,25 @@ const SLOW_REPEATS: &[(&str, &[&str])] = &[
     ("never_lose lying", &["cluster checks find the loss of a majority's data"]),
     ("never_lose queue options", &["never_lose queue options forgetful"]),
     ("never_lose standby", &["never_lose forgetful", "rocketmq.Standby rocketmq-5.3 standby"]),
+    // The operator tests have these subjects, too: `migration`, `activemq_pair`, `elected_brokers`, `formation` and
+    // `two_machines`.
+    ("amqp_migration", &[
+        "cluster hands a virtual host to another under load",
+        "guide docs/switch/rabbitmq.md",
+        "migration_watch",
+    ]),
+    ("cluster A/B/C of ActiveMQ on shared storage", &[
+        "networks.Networks openwire-5.18",
+        "openwire.Failover openwire-5.18 standby",
+    ]),
+    ("cluster cluster of DLedger's and a controller's files", &["cluster cluster recipe of RocketMQ"]),
+    ("cluster cluster forms from rabbitmq.conf", &["cluster cluster recipe of RabbitMQ"]),
+    ("cluster two machines with a learner", &["cluster two machines and a witness"]),
+    // The simulator has these across elections, and the property of recovery has the last one.
+    ("cluster keeps the leases of POP", &["never_lose POP forgetful"]),
+    ("cluster keeps the sequences and offsets of streams", &["never_lose streams forgetful"]),
+    ("cluster replays queues across an election", &["guide docs/operate/replay.md"]),
+    ("cluster running consumers miss nothing after a restore", &["cluster backup from a follower"]),
 ];
 
 fn is_slow_repeat(case: &Case) -> bool {
