@@ -40,6 +40,11 @@ type CostViolations = BTreeMap<String, String>;
 /// Work that the event loop does after each measured request, as it would with a fault.
 type PlantedCost = Option<fn(&mut server::mailbox::LoopView<'_>)>;
 
+/// Whether a test with so many seeds runs only a part of them, as in CI. It then also plays only a part of its scenes.
+fn is_sample(seeds: u64) -> bool {
+    support::seed_count(seeds as usize) < seeds as usize
+}
+
 /// The violations that every run has.
 fn repeated(run: impl Fn() -> CostViolations) -> CostViolations {
     let _process = own_process();

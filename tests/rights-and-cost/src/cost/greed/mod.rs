@@ -16,7 +16,7 @@ mod scenes;
 mod stage;
 mod turns;
 
-use super::{CostViolations, allocator, repeated};
+use super::{CostViolations, allocator, is_sample, repeated};
 use crate::interface::Interface;
 use crate::repetition;
 use crate::shape::Shape;
@@ -30,6 +30,19 @@ const SEEDS: u64 = 3;
 /// A scene asks for this much memory.
 const DEMAND_BYTES: usize = LIMIT_BYTES * 5 / 4;
 const GREEDY: &str = "ann";
+/// Each scene and each interface of seed 0, once.
+const SAMPLE: [(Interface, Scene); 10] = [
+    (Interface::Amqp, Scene::Keys),
+    (Interface::Amqp10, Scene::Subscriptions),
+    (Interface::Openwire, Scene::Output),
+    (Interface::Stomp, Scene::Selectors),
+    (Interface::WebStomp, Scene::Transactions),
+    (Interface::Mqtt, Scene::Burst),
+    (Interface::Stream, Scene::Repeats),
+    (Interface::Remoting, Scene::Batches),
+    (Interface::Grpc, Scene::Uploads),
+    (Interface::Management, Scene::Answers),
+];
 
 /// A charge that the server is made to forget.
 #[derive(Clone, Copy)]
@@ -63,10 +76,12 @@ fn a_greedy_user_hurts_no_other() {
                 let run = || {
                     violation(scene, interface, seed, shape, None).map(|text| (name.clone(), text))
                 };
-                if only
-                    .as_ref()
-                    .map_or(number % SEEDS == 0, |only| name.contains(only))
-                {
+                let is_played = match &only {
+                    Some(only) => name.contains(only),
+                    None if is_sample(SEEDS) => SAMPLE.contains(&(interface, scene)),
+                    None => number % SEEDS == 0,
+                };
+                if is_played {
                     violations.extend(repeated(|| CostViolations::from_iter(run())));
                 }
             }

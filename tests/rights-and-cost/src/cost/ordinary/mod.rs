@@ -12,7 +12,7 @@
 mod container;
 mod loads;
 
-use super::{CostViolations, allocator, repeated};
+use super::{CostViolations, allocator, is_sample, repeated};
 use crate::interface::Interface;
 use crate::repetition;
 use crate::shape::Shape;
@@ -52,7 +52,12 @@ fn ordinary_loads_meet_no_refusal_and_no_alarm() {
                 });
                 CostViolations::from_iter(result.err().map(|text| (name.clone(), text)))
             };
-            if only.as_ref().is_none_or(|only| name.contains(only)) {
+            let is_played = match &only {
+                Some(only) => name.contains(only),
+                // The two seeds of a sample share the loads.
+                None => !is_sample(SEEDS) || number / 2 == seed,
+            };
+            if is_played {
                 violations.extend(repeated(run));
             }
         }
