@@ -196,6 +196,28 @@ innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"between-b
 }
 
 #[test]
+fn the_word_all_allows_something_in_an_account_that_moves_to_acl_2() {
+    let it = AclHome::new(
+        13_800,
+        "authenticationEnabled=true\nauthorizationEnabled=true\nmigrateAuthFromV1Enabled=true\n\
+         innerClientAuthenticationCredentials={\"accessKey\":\"inner\",\"secretKey\":\"between-brokers\"}",
+    );
+    let file =
+        "accounts:\n- {accessKey: the-shop, secretKey: shop-secret, topicPerms: [a=ALL, b=deny]}";
+    it.home.write("conf/plain_acl.yml", file);
+    let _master = it.start("m");
+    let listed = it.admin(
+        "inner:between-brokers",
+        it.master,
+        "getAcl -s User:the-shop",
+    );
+    let listed = Vec::from_iter(listed.as_deref().unwrap().split_whitespace()).join(" ");
+    for entry in ["Topic:a [Pub, Sub] null Allow", "Topic:b [All] null Deny"] {
+        assert!(listed.contains(entry), "{listed}");
+    }
+}
+
+#[test]
 fn the_template_admits_nobody_until_its_example_is_filled_in() {
     let it = AclHome::new(13_400, "aclEnable=true");
     let template = include_str!("../../../../deploy/rocketmq/conf/plain_acl.yml");

@@ -216,9 +216,7 @@ impl ConnectionParts {
             return Err(refused.into());
         }
         match request.code {
-            Code::GetBrokerConfig
-            | Code::GetBrokerRuntimeInfo
-            | Code::GetAllDelayOffset
+            Code::GetBrokerConfig | Code::GetBrokerRuntimeInfo | Code::GetAllDelayOffset
                 if !scope.caller.rights().may_inspect_broker(scope.cx) =>
             {
                 let remark = "no permission: this request needs a user with the tag administrator or monitoring, or \

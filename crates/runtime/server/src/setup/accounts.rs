@@ -161,7 +161,11 @@ pub(crate) fn without_files(topology: &Topology, config: &ServerConfig) -> Optio
 impl AccountPlan<'_> {
     fn add(&mut self, account: &FileAccount) -> Result<(), String> {
         let (mut notes, name) = (Vec::new(), &account.name);
-        let edit = edit_of(account, &mut notes)?;
+        let edit = if self.files.import_only {
+            edit_of(&with_words_of_acl_2(account), &mut notes)?
+        } else {
+            edit_of(account, &mut notes)?
+        };
         let mut fresh = AclSubject::missing(name);
         let blank = WhiteAddress::default();
         let white = match self.files.import_only {
@@ -343,6 +347,24 @@ impl AppliedAccount {
         });
         edit
     }
+}
+
+/// When RocketMQ moves an account to ACL 2.0, every word that it does not know allows everything. Only the two that
+/// mean so allow something here, because a misspelt `DENY` must not open a topic.
+fn with_words_of_acl_2(account: &FileAccount) -> FileAccount {
+    let mut account = account.clone();
+    let lists = account.topics.iter_mut().chain(&mut account.groups);
+    let defaults = account
+        .default_topic
+        .iter_mut()
+        .chain(&mut account.default_group);
+    for text in lists.chain(defaults) {
+        let start = text.find('=').map_or(0, |at| at + 1);
+        if matches!(&*text[start..].trim().to_ascii_uppercase(), "ALL" | "ANY") {
+            text.replace_range(start.., "PUB|SUB");
+        }
+    }
+    account
 }
 
 fn edit_of(account: &FileAccount, notes: &mut Vec<String>) -> Result<AccountEdit, String> {
