@@ -264,8 +264,10 @@ fn range_fault(key: &Key, table: &Table) -> Option<String> {
 pub(super) fn has_ours(table: &Table) -> bool {
     let mut keys = KEYS.iter().map(|key| key.name.as_str()).chain(["activemq"]);
     let is_theirs = |key: &str| {
-        key == "definitions.skip_if_unchanged"
-            || key.starts_with("stomp.")
+        matches!(
+            key,
+            "definitions.skip_if_unchanged" | "listeners.startup_delay"
+        ) || key.starts_with("stomp.")
             || key.starts_with("mqtt.")
             || key.starts_with("stream.")
     };
