@@ -15,6 +15,7 @@ use terminal::say::say;
 
 use crate::detach::detach;
 use crate::file_owner::files_of_settings;
+use crate::running::PidFile;
 use crate::serve::{self, ServeOptions};
 
 const NAME: &str = "rabbitmq-server";
@@ -113,7 +114,7 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
     if options.detached {
         return start_detached(&node, &config);
     }
-    write_pid_file(&node, &config)?;
+    let _pid_file = write_pid_file(&node, &config)?;
     if config.image.is_some() {
         // The log goes to standard error. A script that ends with `tail -f` needs the file to stay alive.
         let mut file = fs::OpenOptions::new();
@@ -132,7 +133,7 @@ fn folder_of_service(config: &ServerConfig) -> Option<&Path> {
     (config.data_dir.0.is_absolute() && files_of_settings(config).any(is_there)).then_some(folder)
 }
 
-fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), String> {
+fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<Option<PidFile>, String> {
     let line = format!("{}\n", std::process::id());
     if let Some(file) = variable("RABBITMQ_PID_FILE") {
         let wrong = |error| {
@@ -142,7 +143,10 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), Stri
             )
         };
         let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
-        return folder.and_then(|()| fs::write(&file, line)).map_err(wrong);
+        folder
+            .and_then(|()| fs::write(&file, line))
+            .map_err(wrong)?;
+        return Ok(Some(PidFile(file)));
     }
     // Outside the image, the usual folder belongs to an installed RabbitMQ.
     let usual = config.image.as_ref().map(|_| MNESIA_BASE.into());
@@ -151,7 +155,7 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), Stri
         let _ = fs::create_dir_all(&folder);
         let _ = fs::write(folder.join(format!("{}.pid", node.name())), line);
     }
-    Ok(())
+    Ok(None)
 }
 
 fn log_file(node: &RabbitmqNode, config: &ServerConfig) -> PathBuf {

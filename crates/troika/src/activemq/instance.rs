@@ -16,7 +16,7 @@ use rustix::process::{Pid, test_kill_process};
 use server::nodes::shared_store::{self, StoreHolder};
 use terminal::say::complain_plainly;
 
-use crate::running::{self, RunningMark};
+use crate::running::{self, PidFile, RunningMark};
 use crate::service_user;
 
 /// In ActiveMQ's data folder, which master and slave may share, too.
@@ -30,16 +30,6 @@ pub(super) struct BrokerInstance<'a> {
     pub file: Option<&'a Path>,
     /// `None` if the file has a mistake, which must not keep a server from being stopped.
     pub config: Option<&'a ServerConfig>,
-}
-
-/// Removes the file when the broker has stopped.
-pub(super) struct PidFile(PathBuf);
-
-impl Drop for PidFile {
-    fn drop(&mut self) {
-        // The next start replaces one that stays.
-        let _ = fs::remove_file(&self.0);
-    }
 }
 
 /// Lets the script in this container find a slave. Without a mark it finds only a master.
@@ -66,15 +56,13 @@ impl BrokerInstance<'_> {
             .filter(|_| self.config.is_none_or(|it| it.image.is_none()))?;
         // It tells brokers with one file apart.
         let named = std::env::var_os("ACTIVEMQ_PIDFILE").filter(|it| !it.is_empty());
-        let name = named.map_or(file.into(), PathBuf::from);
-        let folder = name.parent().and_then(|it| it.canonicalize().ok());
-        let folder = folder.unwrap_or_default();
+        let name = std::path::absolute(named.map_or(file.into(), PathBuf::from)).ok()?;
+        // The start may create the folder of that file.
+        let mut folders = name.ancestors().skip(1);
+        let (folder, real) = folders.find_map(|it| Some((it, it.canonicalize().ok()?)))?;
+        let real = real.join(name.strip_prefix(folder).ok()?);
         let marks = activemq::data_folder(file, XmlSurroundings::REAL).join(MARKS);
-        Some(
-            marks
-                .join(folder.strip_prefix("/").unwrap_or(&folder))
-                .join(name.file_name()?),
-        )
+        Some(marks.join(real.strip_prefix("/").ok()?))
     }
 
     /// Marks this process, if it may be one of two.

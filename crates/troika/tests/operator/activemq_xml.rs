@@ -41,12 +41,21 @@ impl ActivemqFolder {
         fs::write(self.0.path().join("conf").join(name), text).unwrap();
     }
 
+    /// The first word of `task` may set a variable.
     fn run(&self, task: &str) -> (Option<i32>, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
         command
             .current_dir(&self.0)
             .arg("activemq")
-            .args(task.split(' '));
+            .args(
+                task.split(' ')
+                    .filter(|word| !word.starts_with("ACTIVEMQ_")),
+            )
+            .envs(
+                task.split(' ')
+                    .take(1)
+                    .filter_map(|word| word.split_once('=')),
+            );
         let output = command.output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat());
         (output.status.code(), text.unwrap())
@@ -164,6 +173,20 @@ fn the_script_takes_properties_and_has_a_pid_file() {
     folder.says("kill", 0, "has stopped");
     folder.says("status", 1, "ActiveMQ not running");
     folder.says("purge orders", 1, "troika queue purge");
+}
+
+#[test]
+fn the_script_finds_a_broker_whose_start_has_created_the_folder_of_its_pid_file() {
+    let folder = ActivemqFolder::new(0, 0);
+    let store = "<persistenceAdapter><kahaDB directory='store'/></persistenceAdapter></broker>";
+    let xml = fs::read_to_string(folder.0.path().join("conf/activemq.xml")).unwrap();
+    folder.write("activemq.xml", &xml.replace("</broker>", store));
+    let file = folder.0.path().join("new/folder/pid");
+    let task = |task| format!("ACTIVEMQ_PIDFILE={} {task}", file.display());
+    folder.says(&task("start"), 0, "runs as process");
+    folder.says(&task("start"), 0, "already running");
+    folder.says(&task("stop"), 0, "has stopped");
+    assert!(!file.exists());
 }
 
 #[test]
