@@ -5,7 +5,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use api::definitions::{DefinitionNote, DefinitionOutcome};
-use config::foreign::reasons::{EMBEDDED, NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
+use config::foreign::reasons::{NO_MATCH, is_of_this_machine, is_unnoticed, missing_key};
 use config::foreign::{KeyOutcome, TranslatedSettings};
 
 /// The exit code for files that work with differences, or that were not checked whole.
@@ -18,6 +18,8 @@ const UNKNOWN_TO_ORIGINAL: &str = "RocketMQ has no such key";
 const AS_IN_ORIGINAL: &str = "as in RabbitMQ, ";
 
 const NEEDED: &str = "a server does not start without it";
+const NO_CONNECTOR: &str = "the broker has no connector that Troika serves, and vm:// works only inside an \
+                            application; use tcp://localhost:61616, here and in the clients";
 
 /// Whether a server can take the place of the original with its files.
 #[derive(Default)]
@@ -33,7 +35,7 @@ pub struct ImportVerdict {
     /// Without some of that, a server refuses the configuration.
     is_incomplete: bool,
     /// A server starts, but no client of the original would reach it.
-    is_embedded: bool,
+    lacks_connector: bool,
     /// The number of settings whose absence nobody notices.
     trifles: usize,
 }
@@ -48,6 +50,10 @@ struct Findings {
 impl ImportVerdict {
     pub fn of(translation: &TranslatedSettings) -> ImportVerdict {
         let mut verdict = ImportVerdict::default();
+        if translation.lacks_connector {
+            verdict.lacks_connector = true;
+            verdict.add_difference(NO_CONNECTOR.into());
+        }
         for key in &translation.keys {
             let subject = || Some(format!("{} ({})", key.key, key.place));
             match &key.outcome {
@@ -72,7 +78,6 @@ impl ImportVerdict {
                     verdict.unchecked.add(subject(), format!("{why}; {NEEDED}"));
                 }
                 KeyOutcome::Omitted(why) => {
-                    verdict.is_embedded |= why == EMBEDDED;
                     verdict
                         .differences
                         .add(subject(), format!("left out: {why}"));
@@ -159,7 +164,7 @@ impl ImportVerdict {
     }
 
     pub fn exit_code(&self) -> ExitCode {
-        if !self.obstacles.is_empty() || self.is_embedded {
+        if !self.obstacles.is_empty() || self.lacks_connector {
             ExitCode::FAILURE
         } else if self.differences.is_empty() && self.unchecked.is_empty() {
             ExitCode::SUCCESS
@@ -187,7 +192,7 @@ impl fmt::Display for ImportVerdict {
                 f,
                 "Verdict: it works as it is, as far as this machine can tell."
             )?,
-            (true, false) if self.is_embedded => {
+            (true, false) if self.lacks_connector => {
                 write!(f, "Verdict: it cannot switch as it is:{differences}")?
             }
             (true, false) => write!(f, "Verdict: it works, with these differences:{differences}")?,

@@ -28,7 +28,8 @@ fn check_path(path: &str, files: &[(&str, &str)], codes: [i32; 2], parts: &[&str
 #[test]
 fn a_store_and_keys_without_effect_are_no_differences() {
     let xml = "<beans><broker xmlns='http://activemq.apache.org/schema/core'>\
-        <persistenceAdapter><kahaDB directory='store'/></persistenceAdapter></broker></beans>";
+        <persistenceAdapter><kahaDB directory='store'/></persistenceAdapter>\
+        <transportConnectors><transportConnector uri='tcp://0.0.0.0:1'/></transportConnectors></broker></beans>";
     check(&[("activemq.xml", xml)], [0, 0], &["it works as it is."]);
     let conf = "cleanFileForciblyEnable = false\ndeleteWhen = 04\nlistenPrt = 1\n";
     check(
@@ -41,19 +42,27 @@ fn a_store_and_keys_without_effect_are_no_differences() {
 #[test]
 fn a_database_needs_a_cluster_and_an_embedded_broker_cannot_switch() {
     let xml = "<broker><persistenceAdapter><jdbcPersistenceAdapter dataSource='#db'><locker>\
-        <lease-database-locker/></locker></jdbcPersistenceAdapter></persistenceAdapter></broker>";
+        <lease-database-locker/></locker></jdbcPersistenceAdapter></persistenceAdapter>\
+        <transportConnectors><transportConnector uri='tcp://0.0.0.0:1'/></transportConnectors></broker>";
     let with = |own| [("activemq.xml", xml), ("troika.toml", own)];
     let advice = "cluster.advertise, cluster.secret_file and two nodes in cluster.nodes";
     check(&with("")[..1], [1, 1], &[advice]);
     check(&with("[cluster]"), [1, 1], &["needs cluster.advertise"]);
     let whole = "cluster = { nodes = ['a', 'b'], advertise = 'a', secret_file = 's' }";
     check(&with(whole), [0, 4], &["it is unused", "s is missing"]);
-    let xml = "<broker><transportConnectors><transportConnector uri='vm://a'/></transportConnectors></broker>";
-    check(
-        &[("activemq.xml", xml)],
-        [0, 1],
-        &["it cannot switch", "vm://"],
-    );
+    for uris in [&[][..], &["vm://a"], &["vm://a", "http://0.0.0.0:1"]] {
+        let connectors = String::from_iter(
+            uris.iter()
+                .map(|it| format!("<transportConnector uri='{it}'/>")),
+        );
+        let xml =
+            format!("<broker><transportConnectors>{connectors}</transportConnectors></broker>");
+        check(
+            &[("activemq.xml", &xml)],
+            [0, 1],
+            &["it cannot switch", "vm://"],
+        );
+    }
 }
 
 #[test]

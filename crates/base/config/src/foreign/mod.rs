@@ -62,6 +62,8 @@ pub struct TranslatedSettings {
     pub warnings: Vec<String>,
     /// Defaults of the other broker that the file relies on, and that Troika does not share.
     pub differences: Vec<&'static str>,
+    /// No client of the original would reach a server with these files.
+    pub lacks_connector: bool,
 }
 
 /// What has become of one foreign key. It has no value, which could be a password.

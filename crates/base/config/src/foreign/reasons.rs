@@ -8,10 +8,6 @@ pub(super) const AS_IN_ACTIVEMQ: &str = "as in ActiveMQ, ";
 pub(super) const IN_DATA_DIR: &str =
     "all messages are in Troika's data_dir, which must be on storage that lasts";
 
-/// The reason of a connector `vm://` that is the only kind in its broker.
-pub const EMBEDDED: &str = "the only connector is vm://, so the broker runs inside its application, where Troika \
-                            cannot; replace it by tcp://localhost:61616, here and in the clients";
-
 /// A name follows.
 pub(super) const NO_PLACEHOLDER: &str = "no property file or environment variable defines ";
 /// A variable or a system property follows.

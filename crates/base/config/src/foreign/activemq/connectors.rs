@@ -12,7 +12,6 @@ use super::ssl_context::{CERTIFICATE, ConnectorTls};
 use super::translator::XmlTranslator;
 use super::translator::XmlType::{Flag, Text};
 use crate::foreign::KeyOutcome::Taken;
-use crate::foreign::reasons::EMBEDDED;
 use crate::listeners::{AMQP_PORT, AMQPS_PORT};
 use crate::{FurtherPort, ListenHost, ListenerName};
 
@@ -139,13 +138,12 @@ impl XmlTranslator<'_> {
         for connector in &addressed {
             served.extend(self.read_connector(connector, &served));
         }
-        let is_inner = |connector: &&XmlElement| {
+        let is_unserved = |connector: &&XmlElement| {
             let uri = self.placeholders.resolve(connector.written("uri"));
-            uri.is_ok_and(|uri| ConnectorUri::parse(&uri).is_some_and(|it| it.scheme == "vm"))
+            uri.is_ok_and(|uri| ConnectorUri::parse(&uri).is_some_and(|it| it.listener().is_err()))
         };
-        if bare.is_empty() && addressed.iter().all(is_inner) {
-            addressed.iter().for_each(|it| it.omit(EMBEDDED));
-        }
+        let lacks_connector = bare.is_empty() && addressed.iter().all(is_unserved);
+        self.settings.lacks_connector = lacks_connector;
         self.limit_frames(&served);
         self.limit_connections(&served);
         self.add_connector_entries(&served);
