@@ -55,6 +55,7 @@ impl XmlTranslator<'_> {
         }
         let Some(console) = console else { return };
         match &console.secure {
+            _ if console.is_off => self.settings.set(API_PORT, false.into(), &console.place),
             Some(https) if console.needs_tls => self.require_https(https, &console.place),
             secure => {
                 self.take_port(console.plain_port.as_ref());
@@ -71,7 +72,9 @@ impl XmlTranslator<'_> {
         let outcome = self.take_realm(&console);
         self.settings.note(&console.place, USERS_KEY, outcome);
         self.take_open_jolokia(&console);
-        self.take_host(&console);
+        if !console.is_off {
+            self.take_host(&console);
+        }
         self.read_jolokia_access();
     }
 

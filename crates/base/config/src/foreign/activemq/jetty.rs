@@ -39,6 +39,8 @@ pub(super) type PlacedText = (String, String);
 #[derive(Default)]
 pub(super) struct JettyConsole {
     pub place: String,
+    /// It has neither HTTP nor HTTPS.
+    pub is_off: bool,
     pub plain_port: Option<PlacedText>,
     pub secure: Option<JettyHttps>,
     /// No request is answered without TLS.
@@ -326,6 +328,8 @@ impl XmlTranslator<'_> {
         let switch = |name: &str| truth(found.get(name)?);
         let list = |name: &str| parts(found.get(name).map_or("", String::as_str));
         console.plain_port = get("jetty.http.port");
+        console.is_off =
+            switch("httpEnabled") == Some(false) && switch("httpsEnabled") != Some(true);
         if switch("httpsEnabled") == Some(true) {
             let redirects = list("jettyHttpsXmlFiles").any(|name| name.contains("secure-redirect"));
             console.needs_tls = redirects || switch("httpEnabled") == Some(false);

@@ -130,7 +130,7 @@ const OMITTED: &ReasonedKeys = &[
         "web_stomp.hsts web_mqtt.hsts",
     ),
     (
-        "Troika limits the number of retained messages itself, and `troika limit` shows it",
+        "Troika limits the number of retained messages itself, and `troika status` says when that limit is met",
         "mqtt.retained_message_store.* mqtt.retained_message_store_max_*",
     ),
     (

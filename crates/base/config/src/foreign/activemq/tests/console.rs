@@ -339,6 +339,13 @@ fn a_console_that_keeps_other_machines_out_keeps_its_users_here() {
 }
 
 #[test]
+fn a_console_without_http_and_https_has_no_port() {
+    let properties = ("jetty-spring.properties", "httpEnabled=false");
+    let found = config(XML, &[("jetty.xml", SPRING), properties]);
+    assert_eq!(found.listeners.port(ListenerName::ActivemqApi), None);
+}
+
+#[test]
 fn a_console_with_https_alone_needs_tls_and_its_certificates() {
     let secure = "<bean class='x.ServerConnector'><constructor-arg ref='tls'/>\
         <property name='port' value='8162'/></bean>\
