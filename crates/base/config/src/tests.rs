@@ -142,7 +142,7 @@ fn every_listed_key_is_read() {
             "rabbitmq.default_queue_type" => Value::String("quorum".into()),
             "jolokia.commands" => Value::String("read".into()),
             "jolokia.methods" => Value::String("post".into()),
-            "jolokia.networks" => Value::String("10.0.0.0/8".into()),
+            "jolokia.networks" | "http.activemq_networks" => Value::String("10.0.0.0/8".into()),
             "rocketmq.delay_levels" => Value::String("1s".into()),
             "rocketmq.name_servers" => Value::String("ns1:9876".into()),
             "rocketmq.allowed_brokers" | "bridges.allow" | "bridges.tls.unverified" => {
