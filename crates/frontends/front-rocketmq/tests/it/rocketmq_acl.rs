@@ -589,7 +589,11 @@ fn the_settings_and_the_state_of_the_broker_need_a_right_for_the_whole_cluster()
         assert_eq!(codes(&mut it), [0; 3], "{entries:?}");
     }
     let mut it = AclWorld::on(harness(), "account");
-    let account = [("accessKey", "account"), ("secretKey", SIGNING_SECRET)];
+    let account = [
+        ("accessKey", "account"),
+        ("secretKey", SIGNING_SECRET),
+        ("topicPerms", "news=PUB"),
+    ];
     assert_eq!(it.ask(Code::UpdateAndCreateAclConfig, &account).code, 0);
     assert_eq!(codes(&mut it), [0; 3]);
 }
