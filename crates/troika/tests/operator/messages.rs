@@ -573,3 +573,25 @@ fn shells_complete_the_commands() {
     }
     assert_eq!(complete("cmd").status.code(), Some(2));
 }
+
+#[test]
+fn a_quorum_queue_is_not_empty_while_a_message_waits_for_its_delivery_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start(dir);
+    let declare = "queue declare q --argument x-queue-type=quorum";
+    done(dir, declare);
+    done(dir, "queue delete q --if-empty");
+    done(dir, declare);
+    let message = json!({
+        "routing_key": "q",
+        "payload": "later",
+        "payload_encoding": "string",
+        "properties": { "headers": { "x-opt-delivery-time": 3_000_000_000_000_u64 } },
+    });
+    let path = "/exchanges/%2F/amq.default/publish";
+    let sent = call(api, GUEST, "POST", path, &message.to_string());
+    assert_eq!(sent.json()["routed"], true, "{}", sent.body);
+    assert_eq!(ready(dir, "q"), 0);
+    fails(dir, "queue delete q --if-empty", 1);
+}
