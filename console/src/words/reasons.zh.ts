@@ -501,6 +501,8 @@ export const reasons: Record<string, string> = {
   'http.disabled has {}': 'http.disabled 中禁用了 {1}',
   'the virtual host has reached max-stored-bytes': '虚拟主机已达到 max-stored-bytes',
   'the message is not stored: {}': '消息未被存储：{*1}',
+  'Invalid count value: {}. It must be an integer between 1 and {}':
+    'count 的值 {1} 无效，必须是 1 到 {2} 之间的整数',
   'Invalid ackmode value: {}. Valid values are: ack_requeue_true, ack_requeue_false, reject_requeue_true, reject_requeue_false':
     'ackmode 的值 {1} 无效。有效值为 ack_requeue_true、ack_requeue_false、reject_requeue_true、reject_requeue_false',
   'Unsupported encoding. Please use auto or base64.': '不支持该编码。请使用 auto 或 base64。',

@@ -37,6 +37,7 @@ const CORRECTED: &[(&str, &str)] = &[
     ("migration from ActiveMQ", INCOMPLETE_CUTOVER),
     ("mqtt_earlier_rules", "it sets the removed key `mqtt.full_queue_refuses_all`"),
     ("rocketmq.Migration rocketmq-5.3", INCOMPLETE_CUTOVER),
+    ("token_provider", "its provider's discovery document has addresses with `http://`"),
 ];
 const INCOMPLETE_CUTOVER: &str =
     "it expects the exit code 0 of a cutover that leaves something behind";
