@@ -15,7 +15,6 @@ use terminal::say::say;
 
 use crate::detach::detach;
 use crate::file_owner::files_of_settings;
-use crate::running::PidFile;
 use crate::serve::{self, ServeOptions};
 
 const NAME: &str = "rabbitmq-server";
@@ -114,7 +113,7 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
     if options.detached {
         return start_detached(&node, &config);
     }
-    let _pid_file = write_pid_file(&node, &config)?;
+    write_pid_file(&node, &config)?;
     if config.image.is_some() {
         // The log goes to standard error. A script that ends with `tail -f` needs the file to stay alive.
         let mut file = fs::OpenOptions::new();
@@ -123,7 +122,14 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
             .create(true)
             .open(log_file(&node, &config));
     }
-    serve::serve_configured(&config)
+    serve::serve_configured(&config)?;
+    // After a failed start, the file may be that of a server that runs.
+    let is_kept = variable("RABBITMQ_KEEP_PID_FILE_ON_EXIT").is_some();
+    if let Some(file) = variable("RABBITMQ_PID_FILE").filter(|_| !is_kept) {
+        // The next start replaces one that stays.
+        let _ = fs::remove_file(file);
+    }
+    Ok(())
 }
 
 /// The packages' service works in the folder of its settings. Returns that folder if a relative path needs it.
@@ -133,7 +139,7 @@ fn folder_of_service(config: &ServerConfig) -> Option<&Path> {
     (config.data_dir.0.is_absolute() && files_of_settings(config).any(is_there)).then_some(folder)
 }
 
-fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<Option<PidFile>, String> {
+fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), String> {
     let line = format!("{}\n", std::process::id());
     if let Some(file) = variable("RABBITMQ_PID_FILE") {
         let wrong = |error| {
@@ -143,10 +149,7 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<Option<P
             )
         };
         let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
-        folder
-            .and_then(|()| fs::write(&file, line))
-            .map_err(wrong)?;
-        return Ok(Some(PidFile(file)));
+        return folder.and_then(|()| fs::write(&file, line)).map_err(wrong);
     }
     // Outside the image, the usual folder belongs to an installed RabbitMQ.
     let usual = config.image.as_ref().map(|_| MNESIA_BASE.into());
@@ -155,7 +158,7 @@ fn write_pid_file(node: &RabbitmqNode, config: &ServerConfig) -> Result<Option<P
         let _ = fs::create_dir_all(&folder);
         let _ = fs::write(folder.join(format!("{}.pid", node.name())), line);
     }
-    Ok(None)
+    Ok(())
 }
 
 fn log_file(node: &RabbitmqNode, config: &ServerConfig) -> PathBuf {

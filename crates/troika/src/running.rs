@@ -14,16 +14,6 @@ use rustix::process::{Flock, FlockType, Pid, fcntl_getlk};
 
 const LOCKED: &str = "lock";
 
-/// Removes the file when the broker has stopped.
-pub struct PidFile(pub PathBuf);
-
-impl Drop for PidFile {
-    fn drop(&mut self) {
-        // The next start replaces one that stays.
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
 /// Marks this process as running, until it is dropped.
 pub struct RunningMark {
     path: PathBuf,

@@ -25,7 +25,7 @@ const AMQP_PORT: u16 = 5672;
 const MANAGEMENT_DISTANCE: u16 = 10_000;
 const LINKS_DISTANCE: u16 = CLUSTER_PORT - AMQP_PORT;
 /// These are never reported as without effect.
-const READ_VARIABLES: [&str; 10] = [
+const READ_VARIABLES: [&str; 11] = [
     "RABBITMQ_NODE_NAME",
     "RABBITMQ_ERL_COOKIE",
     "RABBITMQ_NODENAME",
@@ -36,6 +36,7 @@ const READ_VARIABLES: [&str; 10] = [
     "RABBITMQ_LOG_BASE",
     "RABBITMQ_LOGS",
     "RABBITMQ_PID_FILE",
+    "RABBITMQ_KEEP_PID_FILE_ON_EXIT",
 ];
 
 /// A node as RabbitMQ's variables describe it.

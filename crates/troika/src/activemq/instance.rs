@@ -16,7 +16,7 @@ use rustix::process::{Pid, test_kill_process};
 use server::nodes::shared_store::{self, StoreHolder};
 use terminal::say::complain_plainly;
 
-use crate::running::{self, PidFile, RunningMark};
+use crate::running::{self, RunningMark};
 use crate::service_user;
 
 /// In ActiveMQ's data folder, which master and slave may share, too.
@@ -30,6 +30,16 @@ pub(super) struct BrokerInstance<'a> {
     pub file: Option<&'a Path>,
     /// `None` if the file has a mistake, which must not keep a server from being stopped.
     pub config: Option<&'a ServerConfig>,
+}
+
+/// Removes the file when the broker has stopped.
+pub(super) struct PidFile(PathBuf);
+
+impl Drop for PidFile {
+    fn drop(&mut self) {
+        // The next start replaces one that stays.
+        let _ = fs::remove_file(&self.0);
+    }
 }
 
 /// Lets the script in this container find a slave. Without a mark it finds only a master.
