@@ -98,11 +98,37 @@ pub(super) fn set_console_apart(found: &mut TranslatedSettings, names: &[String]
     }
 }
 
-/// Whether this is a user of Jetty's realm whose name the variables have, too. ActiveMQ's images edit that file.
-pub(super) fn replaces(found: &TranslatedSettings, user: &Value) -> bool {
-    let first_tag = user.get("tags").and_then(|it| it.get(0)?.as_str());
-    let mut accounts = found.users.iter();
-    first_tag == Some(CONSOLE_TAG) && accounts.any(|it| it.get("name") == user.get("name"))
+/// Gives a user of Jetty's realm the password that the variables have for its name, as ActiveMQ's images edit that
+/// file. Returns whether the user stays. `of_console` are the accounts that no client uses.
+pub(super) fn edit_realm_user(
+    found: &mut TranslatedSettings,
+    of_console: &[String],
+    user: &mut Value,
+) -> bool {
+    let is_of_realm = |it: &&mut Table| {
+        it.get("tags").and_then(|tags| tags.get(0)?.as_str()) == Some(CONSOLE_TAG)
+    };
+    let Some(user) = user.as_table_mut().filter(is_of_realm) else {
+        return true;
+    };
+    let stored = user.get("name").and_then(Value::as_str).unwrap_or_default();
+    let is_apart = stored.ends_with(CONSOLE_SUFFIX);
+    let name = stored.trim_end_matches(CONSOLE_SUFFIX).to_owned();
+    let is_named = |it: &Table| it["name"].as_str() == Some(name.as_str());
+    let Some(at) = found.users.iter().position(is_named) else {
+        return true;
+    };
+    let account = found.users[at].clone();
+    let mut tags = account["tags"].as_array().into_iter().flatten();
+    if of_console.contains(&name) {
+        found.users.remove(at);
+    } else if !is_apart || tags.any(|it| it.as_str() == Some(ACTIVEMQ_ONLY_TAG)) {
+        // A client's account takes the place of a user with the same stored name.
+        return is_apart;
+    }
+    user.remove("password_hash");
+    user.extend(["password", "loopback_only"].map(|key| (key.to_owned(), account[key].clone())));
+    true
 }
 
 /// The file that a container has mounted. Paths are below `root`.

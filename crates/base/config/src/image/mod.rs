@@ -169,11 +169,11 @@ impl ContainerImage {
             return Ok(false);
         };
         let of_console = std::mem::take(&mut found.console_users);
+        if let Some(Value::Array(users)) = table.get_mut("users").filter(|_| !self.has_users) {
+            users.retain_mut(|user| activemq::edit_realm_user(&mut found, &of_console, user));
+        }
         if foreign.activemq_file.is_some() && is_set(table, activemq::LOGIN_KEY) {
             activemq::set_console_apart(&mut found, &of_console);
-        }
-        if let Some(Value::Array(users)) = table.get_mut("users").filter(|_| !self.has_users) {
-            users.retain(|user| !activemq::replaces(&found, user));
         }
         foreign.apply(found, table)?;
         Ok(is_open && !has_user)

@@ -459,10 +459,27 @@ fn the_password_of_a_variable_replaces_that_of_the_realm() {
     };
     let expected = Some(crate::PasswordConfig::Clear("strong".into()));
     assert_eq!(password("admin"), expected);
+    // The tag of the realm keeps its restrictions.
+    assert!(load(&container, &text).unwrap().has_only_console_users());
     let xml = "<beans><broker><plugins><simpleAuthenticationPlugin/></plugins></broker>\
         <import resource='jetty.xml'/></beans>";
     container.write("conf/activemq.xml", xml);
     assert_eq!(password("admin@console"), expected);
+    let users = load(&container, &text.replace("_WEB_", "_ADMIN_"))
+        .unwrap()
+        .users;
+    let of_realm = users.into_iter().find(|it| it.name == "admin@console");
+    assert_eq!(of_realm.unwrap().password, expected);
+}
+
+#[test]
+fn a_local_address_list_without_activemq_xml_keeps_other_machines_out() {
+    let container = TestContainer::new();
+    let xml = "<beans><bean class='org.eclipse.jetty.server.handler.InetAccessHandler'/></beans>";
+    container.write("conf/jetty.xml", xml);
+    let text = format!("ACTIVEMQ_CONF={}", container.path("conf").display());
+    let networks = load(&container, &text).unwrap().http.activemq_networks;
+    assert_eq!(networks, Some(Vec::new()));
 }
 
 fn exposed(config: &ServerConfig) -> String {

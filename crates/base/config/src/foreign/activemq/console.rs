@@ -13,7 +13,7 @@ use crate::foreign::catalog::USUAL;
 use crate::{FurtherPort, ListenHost, ListenerName, ListenersConfig};
 
 const API_PORT: &str = "listeners.activemq_api";
-const NETWORKS: &str = "http.activemq_networks";
+pub(super) const NETWORKS: &str = "http.activemq_networks";
 pub(super) const HOST_KEY: &str = "the host of the web console";
 pub(super) const USERS_KEY: &str = "the realm of the web console";
 
@@ -42,7 +42,11 @@ pub(super) fn tls_options() -> impl Iterator<Item = &'static str> {
 
 impl XmlTranslator<'_> {
     /// Must follow the broker, whose users come first.
-    pub(super) fn read_console(&mut self, documents: &[XmlElement], of_jetty: &[XmlElement]) {
+    pub(super) fn read_console(
+        &mut self,
+        documents: &[XmlElement],
+        of_jetty: &[XmlElement],
+    ) -> Option<JettyConsole> {
         let beans = documents.iter().flat_map(|document| &document.children);
         let roots = Vec::from_iter(
             of_jetty
@@ -53,7 +57,7 @@ impl XmlTranslator<'_> {
         if console.as_ref().is_none_or(JettyConsole::is_restricted) {
             self.settings.bound.push(ListenerName::ActivemqApi);
         }
-        let Some(console) = console else { return };
+        let console = console?;
         match &console.secure {
             _ if console.is_off => self.settings.set(API_PORT, false.into(), &console.place),
             Some(https) if console.needs_tls => self.require_https(https, &console.place),
@@ -76,6 +80,7 @@ impl XmlTranslator<'_> {
             self.take_host(&console);
         }
         self.read_jolokia_access();
+        Some(console)
     }
 
     /// Must follow the port and the realm. The port always stays open for this machine.

@@ -153,9 +153,12 @@ pub(crate) fn translate_console(
     let root = document::parse(&path, SHIPPED).expect("it is well-formed");
     let mut translator = XmlTranslator::new(&path, surroundings);
     let (documents, of_jetty) = translator.with_imports(root);
-    translator.read_console(&documents, &of_jetty);
+    let jetty = translator.read_console(&documents, &of_jetty);
     translator.refuse_default_guest(&documents[0].place);
     let mut settings = translator.settings;
+    if let Some(jetty) = jetty.filter(|it| it.addresses.is_local()) {
+        settings.append(console::NETWORKS, std::iter::empty(), &jetty.place);
+    }
     documents[0].take(element::CONTAINER);
     documents[0].report(&translator.placeholders, &mut settings.keys);
     settings.close_console_port("");
