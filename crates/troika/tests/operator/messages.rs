@@ -583,15 +583,22 @@ fn a_quorum_queue_is_not_empty_while_a_message_waits_for_its_delivery_time() {
     done(dir, declare);
     done(dir, "queue delete q --if-empty");
     done(dir, declare);
+    let binding = "/bindings/%2F/e/amq.direct/q/q";
+    call(api, GUEST, "POST", binding, r#"{"routing_key": "q"}"#);
     let message = json!({
         "routing_key": "q",
         "payload": "later",
         "payload_encoding": "string",
         "properties": { "headers": { "x-opt-delivery-time": 3_000_000_000_000_u64 } },
     });
-    let path = "/exchanges/%2F/amq.default/publish";
+    let path = "/exchanges/%2F/amq.direct/publish";
     let sent = call(api, GUEST, "POST", path, &message.to_string());
     assert_eq!(sent.json()["routed"], true, "{}", sent.body);
     assert_eq!(ready(dir, "q"), 0);
+    let unbound = call(api, GUEST, "DELETE", &format!("{binding}/q"), "");
+    assert_eq!(unbound.status, 204);
     fails(dir, "queue delete q --if-empty", 1);
+    std::fs::write(dir.join("all.json"), r#"{"vhosts": [{"name": "/"}]}"#).unwrap();
+    fails(dir, "definitions apply all.json --prune", 1);
+    assert_eq!(ready(dir, "q"), 0);
 }

@@ -100,9 +100,16 @@ impl Contents {
                 && !delayed.awaits_room
                 && draft.prunes(envelope.namespace)
             {
-                let (address, key) = (envelope.address.to_string(), envelope.key.to_string());
-                self.delayed
-                    .insert((envelope.namespace, address, Some(key)));
+                let route = |address: &str, key: &str| {
+                    (envelope.namespace, address.to_owned(), Some(key.to_owned()))
+                };
+                if envelope.due_queues.is_some() {
+                    // It has been routed, and needs only its queues.
+                    let routes = envelope.due_queue_names().map(|queue| route("", queue));
+                    self.delayed.extend(routes);
+                } else {
+                    self.delayed.insert(route(envelope.address, envelope.key));
+                }
             }
             self.is_partial = Instant::now() > end;
         }
