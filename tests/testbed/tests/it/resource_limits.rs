@@ -24,6 +24,7 @@ const FEW: TopologyLimits = TopologyLimits {
     users: 4,
     namespaces: 2,
     policies: 10,
+    policy_name_bytes: 255,
     permissions: 10,
     parameters: 1,
     recall_marks: 8,

@@ -341,6 +341,7 @@ fn exceeded_limits_are_refused() {
         users: 1,
         namespaces: 1,
         policies: 1,
+        policy_name_bytes: 255,
         permissions: 1,
         parameters: 1,
         recall_marks: 1,
