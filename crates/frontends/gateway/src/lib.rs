@@ -41,6 +41,7 @@ pub mod mqtt_report;
 pub mod observation;
 pub mod operated;
 pub mod output_budget;
+pub mod output_sum;
 pub mod predecessors;
 pub mod publish_rates;
 pub mod refused_change;

@@ -1,7 +1,8 @@
 //! Bounds the output that waits in all connections together, for every front end.
 //!
 //! A message is stored once, but each connection gets a copy. So a connection is counted while it has more than
-//! [`FREE_OUTPUT_BYTES`] that its socket has not taken, or that its front end keeps. As the total grows, the broker
+//! [`FREE_OUTPUT_BYTES`] that its socket has not taken, or that its front end keeps. Only a large body is copied in
+//! portions, and its rest [counts once](OutputSum) for all connections. As the total grows, the broker
 //! [rations](Rationing) the deliveries to each session:
 //!
 //! | total | a connection gets |
@@ -19,7 +20,7 @@
 //! front: see [`turn_orders`].
 //!
 //! Caveats: the deliveries of one turn can exceed the bound. A client that reads slowly keeps its part, and delays
-//! the large messages of others.
+//! the large messages of others. A body counts for each connection while its front end keeps it, or runs on a worker.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use broker::dispatch::{FIRST_RATION_BYTES, RationRequest, Rationing};
 use broker::id::SessionId;
 
 use crate::clock::SteadyTime;
+use crate::output_sum::{HeldBody, OutputSum};
 
 /// A connection may have this much output, whatever the others have.
 pub const FREE_OUTPUT_BYTES: usize = FIRST_RATION_BYTES as usize;
@@ -64,7 +66,7 @@ enum OutputLevel {
 pub struct OutputBudget {
     bytes_max: usize,
     /// Of all holders.
-    bytes: usize,
+    sum: OutputSum,
     /// Of the connections that were closed, and still send.
     lingering_bytes: usize,
     holders: BTreeMap<SessionId, OutputHolder>,
@@ -90,6 +92,8 @@ pub struct OutputBudget {
 struct OutputHolder {
     unsent_bytes: usize,
     held_bytes: usize,
+    /// Parts of the unsent bytes.
+    bodies: Vec<HeldBody>,
     /// The first check since its bytes last fell.
     still_since: Option<SteadyTime>,
     /// See [`SLOW_PAUSE_MS`].
@@ -157,7 +161,7 @@ impl Default for OutputBudget {
     fn default() -> OutputBudget {
         OutputBudget {
             bytes_max: BYTES_MAX_DEFAULT,
-            bytes: 0,
+            sum: OutputSum::default(),
             lingering_bytes: 0,
             holders: BTreeMap::new(),
             line: BTreeMap::new(),
@@ -193,6 +197,17 @@ impl OutputBudget {
         }
     }
 
+    /// Must follow [`OutputBudget::set_unsent`] if the connection has large bodies, or has just sent its last one.
+    pub fn set_bodies(&mut self, session: SessionId, bodies: Vec<HeldBody>) {
+        self.change(session, |holder| holder.bodies = bodies);
+    }
+
+    /// How much of a body a connection should copy at a time, so that all copies do not outgrow the body. `None`: there
+    /// is no need to save.
+    pub fn portion_bytes(&self, buffer: usize) -> Option<usize> {
+        self.sum.share_of(buffer).filter(|_| !self.has_plenty())
+    }
+
     #[inline]
     pub(crate) fn set_held(&mut self, session: SessionId, bytes: usize) {
         if bytes > 0 || self.holders.contains_key(&session) {
@@ -207,36 +222,40 @@ impl OutputBudget {
     fn change(&mut self, session: SessionId, change: impl FnOnce(&mut OutputHolder)) {
         let holder = self.holders.entry(session).or_default();
         let before = holder.bytes();
+        self.sum.remove(before, &holder.bodies);
         change(holder);
         if holder.bytes() < before {
             holder.is_slow_reader |= holder.still_ms(self.checked) >= SLOW_PAUSE_MS;
             holder.still_since = None;
         }
-        self.bytes = self.bytes - before + holder.bytes();
         if holder.held_bytes == 0 && holder.unsent_bytes <= FREE_OUTPUT_BYTES {
-            self.bytes -= holder.bytes();
             self.holders.remove(&session);
+        } else {
+            self.sum.add(holder.bytes(), &holder.bodies);
         }
     }
 
     pub(crate) fn forget(&mut self, session: SessionId) {
-        self.bytes -= self.holders.remove(&session).map_or(0, |it| it.bytes());
+        if let Some(holder) = self.holders.remove(&session) {
+            self.sum.remove(holder.bytes(), &holder.bodies);
+        }
         self.line.remove(&session);
     }
 
     pub(crate) fn forget_all(&mut self) {
-        (self.bytes, self.is_contended) = (0, false);
+        (self.sum, self.is_contended) = (OutputSum::default(), false);
         self.holders.clear();
         self.line.clear();
     }
 
-    /// The counted output of one connection.
+    /// The counted output of one connection, with its share of each body.
     pub(crate) fn bytes_of(&self, session: SessionId) -> usize {
-        self.holders.get(&session).map_or(0, OutputHolder::bytes)
+        let holder = self.holders.get(&session);
+        holder.map_or(0, |it| self.sum.part_of(it.bytes(), &it.bodies))
     }
 
     fn total(&self) -> usize {
-        self.bytes + self.lingering_bytes
+        self.sum.bytes() + self.lingering_bytes
     }
 
     #[inline]
@@ -546,6 +565,29 @@ mod tests {
             budget.check(&unsent, late.plus(STALL_MS)),
             (vec![SessionId(1)], vec![(session, awaited_bytes)])
         );
+    }
+
+    #[test]
+    fn a_body_counts_once_until_its_last_holder_is_closed() {
+        let mut budget = OutputBudget::default();
+        budget.follow_memory_limit(Some(32 * MB as u64));
+        let (mut unsent, own, bytes) = (BTreeMap::new(), 1_000, 4 * MB);
+        // Four connections send the first body, and four the second.
+        for (session, buffer) in (0..8).map(|it| (SessionId(it), it as usize / 4)) {
+            unsent.insert(session, own + bytes);
+            budget.set_unsent(session, own + bytes);
+            budget.set_bodies(session, vec![HeldBody { buffer, bytes }]);
+        }
+        assert_eq!(budget.total(), 8 * own + 2 * bytes);
+        assert_eq!(budget.bytes_of(SessionId(0)), own + MB);
+        assert_eq!(budget.portion_bytes(0), Some(MB));
+        enqueue(&mut budget, &mut unsent, 9, MB);
+        budget.check(&unsent, SteadyTime(0));
+        let (closed, grants) = budget.check(&unsent, SteadyTime(STALL_MS));
+        assert_eq!(closed, [0, 1, 2, 3].map(SessionId));
+        assert_eq!(grants, [(SessionId(9), MB as u64)]);
+        (4..8).for_each(|it| budget.set_unsent(SessionId(it), 0));
+        assert_eq!(budget.total(), 0);
     }
 
     #[test]

@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::{Duration, Instant};
 
+use gateway::output_sum::OutputSum;
+
 use crate::net::connection::{Connection, SocketFlush};
 use crate::net::connection_table::ConnectionSlot;
 use crate::net::trunk::frame::{DamagedTrunkFrame, TrunkFrame};
@@ -44,7 +46,7 @@ pub(crate) struct LingeringSockets {
     by_deadline: VecDeque<(Instant, ConnectionSlot)>,
     /// May have something to read, or can be written to again.
     ready: Vec<ConnectionSlot>,
-    unsent_bytes: usize,
+    unsent: OutputSum,
 }
 
 /// Result of a step.
@@ -65,11 +67,11 @@ impl LingeringSockets {
 
     /// Whether any socket has unsent bytes.
     pub fn has_unsent(&self) -> bool {
-        self.unsent_bytes > 0
+        self.unsent.bytes() > 0
     }
 
     pub fn unsent_bytes(&self) -> usize {
-        self.unsent_bytes
+        self.unsent.bytes()
     }
 
     pub fn has_ready(&self) -> bool {
@@ -87,7 +89,7 @@ impl LingeringSockets {
         connection.take_unread();
         connection.relayed = None;
         connection.leave_line();
-        self.unsent_bytes += connection.held_output();
+        count(&mut self.unsent, &connection);
         let lingering = LingeringSocket {
             connection,
             until,
@@ -124,9 +126,9 @@ impl LingeringSockets {
         change: impl FnOnce(&mut Connection) -> T,
     ) -> Option<T> {
         let connection = &mut self.sockets.get_mut(&slot)?.connection;
-        self.unsent_bytes -= connection.held_output();
+        uncount(&mut self.unsent, connection);
         let result = change(connection);
-        self.unsent_bytes += connection.held_output();
+        count(&mut self.unsent, connection);
         self.ready.push(slot);
         Some(result)
     }
@@ -138,9 +140,9 @@ impl LingeringSockets {
             let Some(lingering) = self.sockets.get_mut(&slot) else {
                 continue;
             };
-            self.unsent_bytes -= lingering.connection.held_output();
+            uncount(&mut self.unsent, &lingering.connection);
             let progress = lingering.step(scratch);
-            self.unsent_bytes += lingering.connection.held_output();
+            count(&mut self.unsent, &lingering.connection);
             match progress {
                 LingerProgress::Busy => self.ready.push(slot),
                 LingerProgress::Idle => {}
@@ -173,9 +175,17 @@ impl LingeringSockets {
 
     fn remove(&mut self, slot: ConnectionSlot) -> Option<(ConnectionSlot, Connection)> {
         let lingering = self.sockets.remove(&slot)?;
-        self.unsent_bytes -= lingering.connection.held_output();
+        uncount(&mut self.unsent, &lingering.connection);
         Some((slot, lingering.connection))
     }
+}
+
+fn count(sum: &mut OutputSum, connection: &Connection) {
+    sum.add(connection.held_output(), &connection.held_bodies());
+}
+
+fn uncount(sum: &mut OutputSum, connection: &Connection) {
+    sum.remove(connection.held_output(), &connection.held_bodies());
 }
 
 impl LingeringSocket {

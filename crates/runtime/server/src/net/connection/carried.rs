@@ -108,7 +108,7 @@ impl CarriedStream {
         LeftSocket::AtMember(self.id, self.uncredited_bytes)
     }
 
-    pub fn has_room(&self) -> bool {
+    fn has_room(&self) -> bool {
         self.handed_bytes < OUTPUT_WINDOW_BYTES
     }
 
@@ -194,7 +194,7 @@ impl CarriedStream {
         count
     }
 
-    fn ask(&mut self) {
+    pub fn ask(&mut self) {
         if self.handed_bytes > 0 && !std::mem::replace(&mut self.has_asked, true) {
             self.send(TrunkFrame::Flush);
         }

@@ -1,23 +1,31 @@
 //! Output from the first large body on. The body stays in its record, and each flush moves one portion to the send
-//! buffer. TLS and workers see only these portions.
+//! buffer. TLS and workers see only these portions. They are smaller while memory is short and many share the body.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use broker::shared_bytes::SharedBytes;
+use gateway::output_budget::{FREE_OUTPUT_BYTES, OutputBudget};
+use gateway::output_sum::HeldBody;
 
 use super::{Connection, READ_BYTES, SocketFlush};
+use crate::net::trunk::OUTPUT_WINDOW_BYTES;
 use crate::net::websocket::{LargeMessage, first_byte};
 
 /// A connection sends as much in one flush as it reads in one turn.
 const PORTION_BYTES: usize = READ_BYTES;
+const _: () = assert!(2 * PORTION_BYTES <= OUTPUT_WINDOW_BYTES);
 
 #[derive(Default)]
 pub(super) struct QueuedOutput {
     /// Never empty.
     parts: VecDeque<QueuedPart>,
     parts_bytes: usize,
+    /// The large ones among the parts. Pieces of one body share an entry.
+    bodies: VecDeque<HeldBody>,
+    /// See [`OutputBudget::portion_bytes`].
+    portion_bytes: Option<usize>,
     /// The front end appends to this.
     pub end: Vec<u8>,
     /// With WebSocket: the bytes at the start of `end` that belong to messages already.
@@ -38,8 +46,23 @@ impl QueuedOutput {
 
     pub fn push(&mut self, body: SharedBytes) {
         self.close_end();
-        self.parts_bytes += body.len();
-        self.parts.push_back(QueuedPart::Bytes(body));
+        self.push_part(body);
+    }
+
+    fn push_part(&mut self, part: SharedBytes) {
+        let (buffer, bytes) = (part.as_ptr().addr() - part.offset(), part.len());
+        match self.bodies.back_mut() {
+            _ if !part.is_large() => {}
+            Some(last) if last.buffer == buffer => last.bytes += bytes,
+            _ => self.bodies.push_back(HeldBody { buffer, bytes }),
+        }
+        self.parts_bytes += bytes;
+        self.parts.push_back(QueuedPart::Bytes(part));
+    }
+
+    fn portion_bytes(&self) -> usize {
+        let bytes = self.portion_bytes.unwrap_or(PORTION_BYTES);
+        bytes.clamp(FREE_OUTPUT_BYTES, PORTION_BYTES)
     }
 
     /// [`QueuedOutput::push`] must follow with the same body.
@@ -57,9 +80,8 @@ impl QueuedOutput {
 
     fn close_end(&mut self) {
         if !self.end.is_empty() {
-            self.parts_bytes += self.end.len();
             let frames = SharedBytes::whole(Arc::new(std::mem::take(&mut self.end)));
-            self.parts.push_back(QueuedPart::Bytes(frames));
+            self.push_part(frames);
         }
     }
 
@@ -76,6 +98,12 @@ impl QueuedOutput {
             self.parts.pop_front();
         }
         self.parts_bytes -= part.len();
+        if let Some(first) = self.bodies.front_mut().filter(|_| part.is_large()) {
+            first.bytes -= part.len();
+            if first.bytes == 0 {
+                self.bodies.pop_front();
+            }
+        }
         Some(part)
     }
 
@@ -101,15 +129,40 @@ fn check_portion(rest: &mut SharedBytes) -> Option<bool> {
 }
 
 impl Connection {
-    /// The memory that the output keeps. The sent part of a large body counts with seven eighths, so that the number
-    /// still falls while the client reads.
+    /// The memory that the output keeps.
     pub fn held_output(&self) -> usize {
+        self.unsent() + self.kept_sent_bytes()
+    }
+
+    /// The parts of [`Connection::held_output`] that other connections may have, too.
+    pub fn held_bodies(&self) -> Vec<HeldBody> {
+        let queued = self.queued_output.iter();
+        let mut bodies = Vec::from_iter(queued.flat_map(|it| &it.bodies).copied());
+        if let Some(first) = bodies.first_mut() {
+            first.bytes += self.kept_sent_bytes();
+        }
+        bodies
+    }
+
+    /// The sent part of a large body counts with seven eighths, so that the output still falls while the client reads.
+    fn kept_sent_bytes(&self) -> usize {
         let sent = self.queued_output.as_ref().map_or(0, |queued| {
             (queued.first_large())
                 .map_or(0, SharedBytes::offset)
                 .saturating_sub(self.buffered_output() + self.handed_output())
         });
-        self.unsent() + sent - sent / 8
+        sent - sent / 8
+    }
+
+    /// Sets the size of the next portions. Returns whether the output has a large body.
+    #[inline]
+    pub fn fit_portions(&mut self, budget: &OutputBudget) -> bool {
+        let Some(queued) = &mut self.queued_output else {
+            return false;
+        };
+        let first = queued.bodies.front();
+        queued.portion_bytes = first.and_then(|it| budget.portion_bytes(it.buffer));
+        true
     }
 
     /// What counts for the bound of all output. That includes the answers in the translation of gRPC, twice: it also
@@ -122,9 +175,9 @@ impl Connection {
 
     /// A worker gets the next portion while it writes the last one.
     fn takes_portion(&self) -> bool {
-        self.queued_output.is_some()
+        let queued = self.queued_output.as_ref();
+        queued.is_some_and(|it| self.handed_output() < 2 * it.portion_bytes())
             && self.buffered_output() == 0
-            && self.way.carried().is_none_or(|it| it.has_room())
     }
 
     /// Calls `flush` with the next portion in the send buffer, if that has room.
@@ -141,7 +194,12 @@ impl Connection {
         }
         match flush(self) {
             SocketFlush::All if self.takes_portion() => SocketFlush::Portion,
-            SocketFlush::All if self.queued_output.is_some() => SocketFlush::Partial,
+            SocketFlush::All if self.queued_output.is_some() => {
+                if let Some(carried) = self.way.carried_mut() {
+                    carried.ask();
+                }
+                SocketFlush::Partial
+            }
             flushed => flushed,
         }
     }
@@ -150,7 +208,11 @@ impl Connection {
         let Some(mut queued) = self.queued_output.take() else {
             return;
         };
-        let mut room = PORTION_BYTES;
+        let mut room = queued.portion_bytes();
+        if room < PORTION_BYTES {
+            // The space of a larger portion is not counted.
+            self.out.shrink_to(2 * room);
+        }
         while room > 0
             && let Some(part) = queued.pop(room)
         {

@@ -99,6 +99,7 @@ impl ConnectionTable {
             return;
         };
         let session = connection.session;
+        let had_bodies = connection.fit_portions(&self.output);
         let flushed = connection.flush();
         connection.await_written(&self.limits);
         if self.workers.has_threads()
@@ -128,6 +129,9 @@ impl ConnectionTable {
             return;
         }
         self.output.set_unsent(session, connection.counted_output());
+        if had_bodies {
+            self.output.set_bodies(session, connection.held_bodies());
+        }
         if self.output.is_rationing() {
             connection.release_sent();
         }
