@@ -52,6 +52,14 @@ impl SharedBytes {
         }
     }
 
+    /// A body that has the buffer to itself, and may wait for clients whatever its size.
+    pub fn large(buffer: SharedBuffer) -> SharedBytes {
+        SharedBytes {
+            is_large: true,
+            ..SharedBytes::whole(buffer)
+        }
+    }
+
     /// Whether these bytes are a large body that fills most of its buffer, or a piece of one.
     #[inline]
     pub fn is_large(&self) -> bool {

@@ -44,6 +44,7 @@ mod observation;
 mod opening;
 mod operated;
 mod outgoing;
+mod payloads;
 mod rehearsal;
 mod resuming;
 mod retained;

@@ -311,7 +311,7 @@ impl MqttConnection {
                 position: delivery.position,
             });
         }
-        let large = scope.cx.records.large_body(delivery.message, payload);
+        let large = scope.shared.payloads.share(delivery, payload, scope.cx);
         if is_sent {
             let out = scope.cx.connections.out(self.session);
             write_head(id, out);

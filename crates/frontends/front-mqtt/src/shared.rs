@@ -21,6 +21,7 @@ use crate::fault::MqttFault;
 use crate::groups::SharedGroups;
 use crate::login::MqttLogins;
 use crate::outgoing::ReservedId;
+use crate::payloads::SharedPayloads;
 use crate::retained::UnfinishedCopies;
 use crate::router::MqttRouter;
 use crate::settings::MqttSettings;
@@ -43,6 +44,7 @@ pub(crate) struct MqttShared {
     pub share_consumers: BTreeSet<(QueueId, SessionId)>,
     pub wills: WaitingWills,
     pub copies: UnfinishedCopies,
+    pub payloads: SharedPayloads,
     /// The unacknowledged deliveries with QoS 1 of durable sessions without a connection.
     pub parked: IdMap<QueueId, Box<[ReservedId]>>,
     /// The exchanges that clients have used.
@@ -83,6 +85,7 @@ impl MqttShared {
             share_consumers: BTreeSet::new(),
             wills: WaitingWills::default(),
             copies: UnfinishedCopies::default(),
+            payloads: SharedPayloads::default(),
             parked: IdMap::default(),
             exchanges: BTreeMap::new(),
             orders: VecDeque::new(),

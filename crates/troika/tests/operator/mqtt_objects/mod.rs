@@ -56,15 +56,11 @@ fn a_retained_message_for_many_devices_raises_no_alarm() {
         device.begin_subscription("firmware", Qos::AtMostOnce);
     }
     server.process.signal(Signal::CONT);
-    // Deliveries are rationed, so a device can wait until others have read theirs.
-    std::thread::scope(|scope| {
-        for device in &mut devices {
-            scope.spawn(|| {
-                device.await_subscription();
-                assert!(device.message().ends_with(&firmware));
-            });
-        }
-    });
+    // No device must wait until others have read theirs.
+    for device in devices.iter_mut().rev() {
+        device.await_subscription();
+        assert!(device.message().ends_with(&firmware));
+    }
     assert!(!server.log().contains("memory alarm"), "{}", server.log());
 }
 
