@@ -31,4 +31,10 @@ fn every_argument_has_its_effect_or_is_refused() {
         }
     }
     assert!(differences.is_empty(), "these differ:\n{differences}");
+    answer_of(
+        dir,
+        "rabbitmqadmin -c conf users declare --name hashed --password a --hashing-algorithm sha-512",
+    );
+    let user = http::call(api, http::GUEST, "GET", "/users/hashed", "").json();
+    assert_eq!(user["hashing_algorithm"], "rabbit_password_hashing_sha512");
 }

@@ -161,6 +161,10 @@ pub(super) fn change(
     if command == "declare user" && !has("password") && !has("password_hash") {
         return Err("one of the arguments \"password\" and \"password_hash\" is required".into());
     }
+    if has("hashing_algorithm") && values.get("password").is_some_and(|it| !it.is_empty()) {
+        return Err("\"hashing_algorithm\" describes a \"password_hash\"; to choose the hash of a password, \
+            use \"users declare --hashing-algorithm\"".into());
+    }
     let parts = template.split('/').map(|part| {
         let Some(name) = part.strip_prefix('{').and_then(|it| it.strip_suffix('}')) else {
             return Ok(part.to_owned());

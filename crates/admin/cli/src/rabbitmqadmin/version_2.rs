@@ -6,6 +6,7 @@ use std::path::Path;
 use api::definitions::export_shortfall;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use config::password::{PasswordHashing, to_rabbitmq};
 use config::private_file;
 use serde_json::{Map, Value, json};
 use terminal::say::{printable_json, say};
@@ -173,12 +174,27 @@ fn check_password(fields: &mut Fields) -> Result<(), String> {
     if fields.contains_key("password") == fields.contains_key("password_hash") {
         return Err("give either --password or --password-hash".into());
     }
-    if let Some(Value::String(name)) = fields.get_mut("hashing_algorithm") {
-        *name = format!(
-            "rabbit_password_hashing_{}",
-            name.to_lowercase().replace('-', "")
-        );
+    let Some(name) = text(fields, "hashing_algorithm") else {
+        return Ok(());
+    };
+    let name = name.to_lowercase().replace('-', "");
+    // The server would hash a password in its own way.
+    if let Some(password) = text(fields, "password") {
+        let hashing = match &*name {
+            "sha256" => PasswordHashing::Sha256,
+            "sha512" => PasswordHashing::Sha512,
+            _ => return Err("--hashing-algorithm must be SHA256 or SHA512".into()),
+        };
+        let hash = hashing
+            .hash(password.as_bytes())
+            .map_err(|error| error.to_string())?;
+        fields.remove("password");
+        fields.insert("password_hash".into(), to_rabbitmq(&hash).0.into());
     }
+    fields.insert(
+        "hashing_algorithm".into(),
+        format!("rabbit_password_hashing_{name}").into(),
+    );
     Ok(())
 }
 
