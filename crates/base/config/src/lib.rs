@@ -67,7 +67,7 @@ pub use discovery::DiscoveryRule;
 pub use effective::EffectiveSetting;
 pub use error::{ConfigError, ConfigOrigin};
 pub use flags::ConfigOverride;
-pub use foreign::rabbitmq::RabbitmqConfig;
+pub use foreign::rabbitmq::{RabbitmqConfig, WEB_ACCESS};
 pub use group::GROUP_NEEDS_SECRET;
 pub use http::{HttpConfig, HttpFeature, UrlPath};
 pub use image::{IMAGE_VARIABLE, ImageData};

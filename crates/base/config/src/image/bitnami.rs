@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::value;
-use crate::foreign::rabbitmq::BITNAMI_PASSWORD;
+use crate::foreign::rabbitmq::{BITNAMI_ACCESS, BITNAMI_PASSWORD, WEB_ACCESS};
 use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
 
 const USER: &str = "RABBITMQ_DEFAULT_USER";
@@ -35,13 +35,14 @@ const FILES: [(&str, &str); 3] = [
 const DEFINITIONS: &str = "/app/load_definition.json";
 
 /// `NAME_FILE` names a file with the value of each. That of the password is in [`RENAMED`].
-const IN_FILES: [&str; 12] = [
+const IN_FILES: [&str; 13] = [
     "RABBITMQ_CLUSTER_NODE_NAME",
     "RABBITMQ_DEFAULT_VHOST",
     "RABBITMQ_ENABLE_LDAP",
     "RABBITMQ_ERLANG_COOKIE",
     "RABBITMQ_ERL_COOKIE",
     "RABBITMQ_LOAD_DEFINITIONS",
+    WEB_ACCESS,
     "RABBITMQ_NODE_NAME",
     "RABBITMQ_NODE_PORT_NUMBER",
     "RABBITMQ_NODE_TYPE",
@@ -131,17 +132,20 @@ pub(super) fn rename(environment: &mut Vec<(String, String)>, root: &Path) -> Tr
             environment.push((name.into(), text.into()));
         }
     };
-    if found
-        .keys
-        .iter()
-        .any(|it| it.key.starts_with("RABBITMQ_PASSWORD"))
-    {
+    let mut renamed = found.keys.iter();
+    let has_password = renamed.any(|it| it.key.starts_with("RABBITMQ_PASSWORD"));
+    if has_password {
         add(USER, DEFAULT_USER);
     }
     for (file, name) in FILES.map(|(file, name)| (root.join(file), name)) {
         if file.is_file() {
             add(name, &file.to_string_lossy());
         }
+    }
+    // Bitnami's image restricts its user in the file that it writes if there is none.
+    let is_unset = |name| value(environment, name).is_none();
+    if has_password && is_unset(WEB_ACCESS) && is_unset("RABBITMQ_CONFIG_FILE") {
+        environment.push((BITNAMI_ACCESS.into(), "false".into()));
     }
     take_cluster(environment, &mut found);
     found

@@ -617,6 +617,34 @@ fn bitnamis_variables_and_files_yield_to_the_official_ones() {
 }
 
 #[test]
+fn bitnamis_user_is_local_unless_the_variable_or_a_file_decides() {
+    let container = TestContainer::new();
+    container.write("own.conf", "");
+    container.write("more/custom.conf", "loopback_users.user = false");
+    let [own, more] = ["own.conf", "more"].map(|it| container.path(it).display().to_string());
+    for (text, is_local) in [
+        ("", true),
+        ("RABBITMQ_USERNAME=guest", true),
+        ("RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS=yes", false),
+        ("RABBITMQ_DEFAULT_PASS=y", false),
+        (&format!("RABBITMQ_CONF_FILE={own}"), false),
+        (
+            &format!("TROIKA__RABBITMQ__FILE={more} RABBITMQ_CONFIG_FILES={more}"),
+            false,
+        ),
+    ] {
+        let config = load(&container, &format!("RABBITMQ_PASSWORD=x {text}")).unwrap();
+        assert_eq!(
+            config.access.loopback_users.contains(&config.users[0].name),
+            is_local,
+            "{text}"
+        );
+        let is_advised = format!("{:?}", config.foreign).contains("ALLOW_WEB_ACCESS=true");
+        assert_eq!(is_advised, is_local, "{text}");
+    }
+}
+
+#[test]
 fn bitnamis_node_joins_the_first_and_its_default_user_needs_trust() {
     let container = TestContainer::new();
     let text =

@@ -21,7 +21,9 @@ use config::activemq::{ACTIVEMQ_ONLY_TAG, CONSOLE_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
 use config::password::PasswordHashing;
 use config::trust::TrustedNetwork;
-use config::{PasswordConfig, PasswordRule, PermissionConfig, ServerConfig, UserConfig, password};
+use config::{
+    PasswordConfig, PasswordRule, PermissionConfig, ServerConfig, UserConfig, WEB_ACCESS, password,
+};
 use declarations::rocketmq::acl_decision::{ADMINISTRATOR, has_tag};
 
 use crate::auth::access::{ActivemqAnonymous, Anonymous};
@@ -286,7 +288,11 @@ pub(crate) fn unprotected(config: &ServerConfig, at: IpAddr) -> ServerError {
         return ServerError::NoAccounts { at, file };
     }
     let remedy = || format!("; {}", config.trust().remedy(TrustedNetwork::Private));
-    let remedy = trust_would_admit(config).then(remedy).unwrap_or_default();
+    let mut remedy = trust_would_admit(config).then(remedy).unwrap_or_default();
+    let mut keys = config.foreign.keys.iter();
+    if keys.any(|it| it.place.starts_with(WEB_ACCESS)) {
+        remedy += &format!("; as in Bitnami's newer images, its user needs {WEB_ACCESS}=true");
+    }
     ServerError::UnprotectedListener { at, remedy }
 }
 

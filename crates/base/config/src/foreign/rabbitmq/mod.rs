@@ -37,7 +37,8 @@ use variables::RabbitmqVariables;
 
 pub(crate) use plugins::EnabledPlugins;
 pub(crate) use sources::is_conf;
-pub(crate) use variables::{BITNAMI_PASSWORD, VARIABLE_PREFIX};
+pub use variables::WEB_ACCESS;
+pub(crate) use variables::{BITNAMI_ACCESS, BITNAMI_PASSWORD, VARIABLE_PREFIX};
 
 section! {
     pub struct RabbitmqConfig {
@@ -105,6 +106,7 @@ pub(crate) fn translate(
         None => ConfFiles::default(),
     };
     let cookie = variables.cookie_argument();
+    lines.extend(variables.take_default_access(&lines));
     lines.extend(variables.take_settings());
     if around.is_image {
         lines.extend(variables.take_tls());

@@ -13,6 +13,8 @@ pub(crate) const VARIABLE_PREFIX: &str = "RABBITMQ_";
 pub(super) const DEFAULT_USER: &str = "RABBITMQ_DEFAULT_USER";
 /// No real variable: the image adds it, with the password that Bitnami's image has by default.
 pub(crate) const BITNAMI_PASSWORD: &str = "RABBITMQ_PASSWORD (default)";
+/// No real variable: the image adds it if Bitnami's image would keep its user local.
+pub(crate) const BITNAMI_ACCESS: &str = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS (default)";
 /// In the order in which Erlang gets them.
 const ERLANG_ARGUMENTS: [&str; 3] = [
     "RABBITMQ_SERVER_ERL_ARGS",
@@ -58,7 +60,8 @@ const KEYS: [(&str, &str); 6] = [
         "disk_free_limit.relative",
     ),
 ];
-const WEB_ACCESS: &str = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS";
+/// Unless this is on, Bitnami's image admits its user only from its own machine.
+pub const WEB_ACCESS: &str = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS";
 
 const WATERMARK: &str = "RABBITMQ_VM_MEMORY_HIGH_WATERMARK";
 /// How the variables begin with which RabbitMQ's image does not start, and the keys that replace them.
@@ -190,6 +193,14 @@ impl RabbitmqVariables {
         let key = format!("loopback_users.{}", self.0.get(DEFAULT_USER)?.0);
         self.0.remove(WEB_ACCESS);
         Some(ConfLine::new(WEB_ACCESS, &key, "true"))
+    }
+
+    /// The same by default, unless one of these lines of the files decides it.
+    pub fn take_default_access(&mut self, lines: &[ConfLine]) -> Option<ConfLine> {
+        self.take(BITNAMI_ACCESS)?;
+        let key = format!("loopback_users.{}", self.0.get(DEFAULT_USER)?.0);
+        let decides = |line: &ConfLine| line.key == key || line.key == "loopback_users";
+        (!lines.iter().any(decides)).then(|| ConfLine::new(BITNAMI_ACCESS, &key, "true"))
     }
 
     /// The variables for TLS that RabbitMQ's image had until 3.8, and that Testcontainers still sets. As there, they

@@ -3,6 +3,7 @@
 use super::{
     ConfLine, ConfTranslator, GUEST, KeyOutcome, KeyResult, as_it_is, ignored, is_on, number,
 };
+use crate::foreign::rabbitmq::{BITNAMI_ACCESS, WEB_ACCESS};
 use crate::password_rule::check_pattern;
 
 const BY_LENGTH: &str = "rabbit_credential_validator_min_password_length";
@@ -16,6 +17,12 @@ impl ConfTranslator<'_> {
             None if line.value == "none" => self.add("access.remote_users", GUEST, line),
             None => Err("write loopback_users.NAME = true, or none".into()),
             Some(user) => match is_on(&line.value) {
+                Ok(true) if line.place == BITNAMI_ACCESS => self.add("access.loopback_users", user, line).map(|_| {
+                    KeyOutcome::Changed(format!(
+                        "as in Bitnami's newer images, this user logs in from this machine only, in all protocols; \
+                         set {WEB_ACCESS}=true to admit it from others"
+                    ))
+                }),
                 Ok(true) => self.add("access.loopback_users", user, line),
                 Ok(false) => self.add("access.remote_users", user, line),
                 Err(_) => self.add("access.remote_users", user, line).map(|_| {
