@@ -298,7 +298,8 @@ pub struct QueueStatus {
     pub ready: u64,
     /// Delivered, or acknowledged by a prepared branch.
     pub unsettled: u64,
-    /// Returned messages that are ready again after a delay.
+    /// Returned messages that are ready again after a delay. Reports and deletions also count those that wait for
+    /// their delivery time.
     pub delayed: u64,
     /// Dead letters that stay in the queue until their targets accept them.
     pub undelivered: u64,

@@ -22,6 +22,10 @@ pub const LISTED_MAX: usize = 4096;
 pub const PIN_PREFIX: &str = "@";
 /// The broker's own, in a quorum queue: it gets no message with a delivery time from this log entry or an earlier one.
 pub const PURGED_UNTIL: &str = "purged";
+/// The broker's own, in a quorum queue: the number of messages that wait for their delivery time, if there are any.
+pub const DELAYED_MESSAGES: &str = "delayed";
+/// The total size of the bodies that [`DELAYED_MESSAGES`] counts.
+pub const DELAYED_BYTES: &str = "delayed-bytes";
 
 /// It takes effect as a whole, or is refused. Only new names can exceed a limit.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -77,7 +77,7 @@ pub struct Envelope<'a> {
     /// needs machine version 7.
     pub first_name: Option<MessageRef>,
     /// Set in a delayed copy that has been routed: the encoded [names](Envelope::due_queue_names) of the quorum
-    /// queues that get it when it is due. It needs machine version 7.
+    /// queues that get it when it is due. An empty name stands for no queue. It needs machine version 7.
     pub due_queues: Option<&'a [u8]>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,

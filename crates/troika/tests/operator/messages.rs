@@ -583,22 +583,54 @@ fn a_quorum_queue_is_not_empty_while_a_message_waits_for_its_delivery_time() {
     done(dir, declare);
     done(dir, "queue delete q --if-empty");
     done(dir, declare);
-    let binding = "/bindings/%2F/e/amq.direct/q/q";
-    call(api, GUEST, "POST", binding, r#"{"routing_key": "q"}"#);
+    call(
+        api,
+        GUEST,
+        "PUT",
+        "/exchanges/%2F/x",
+        r#"{"type": "direct"}"#,
+    );
+    call(
+        api,
+        GUEST,
+        "POST",
+        "/bindings/%2F/e/x/q/q",
+        r#"{"routing_key": "q"}"#,
+    );
     let message = json!({
         "routing_key": "q",
         "payload": "later",
         "payload_encoding": "string",
         "properties": { "headers": { "x-opt-delivery-time": 3_000_000_000_000_u64 } },
     });
-    let path = "/exchanges/%2F/amq.direct/publish";
-    let sent = call(api, GUEST, "POST", path, &message.to_string());
-    assert_eq!(sent.json()["routed"], true, "{}", sent.body);
-    assert_eq!(ready(dir, "q"), 0);
-    let unbound = call(api, GUEST, "DELETE", &format!("{binding}/q"), "");
-    assert_eq!(unbound.status, 204);
+    let path = "/exchanges/%2F/x/publish";
+    for _ in 0..2 {
+        let sent = call(api, GUEST, "POST", path, &message.to_string());
+        assert_eq!(sent.json()["routed"], true, "{}", sent.body);
+    }
+    assert_eq!(
+        call(api, GUEST, "DELETE", "/exchanges/%2F/x", "").status,
+        204
+    );
+    let delayed =
+        || call(api, GUEST, "GET", "/queues/%2F/q", "").json()["messages_delayed"].clone();
+    assert_eq!((ready(dir, "q"), delayed()), (json!(0), json!(2)));
     fails(dir, "queue delete q --if-empty", 1);
     std::fs::write(dir.join("all.json"), r#"{"vhosts": [{"name": "/"}]}"#).unwrap();
     fails(dir, "definitions apply all.json --prune", 1);
-    assert_eq!(ready(dir, "q"), 0);
+    done(dir, "queue declare other --argument x-queue-type=quorum");
+    done(dir, "queue delete other --if-empty");
+
+    let listed = || shown(dir, "scheduled list").as_array().unwrap().clone();
+    done(
+        dir,
+        &format!("scheduled cancel {}", listed()[0]["id"].as_str().unwrap()),
+    );
+    assert_eq!((listed().len(), delayed()), (1, json!(1)));
+    assert_eq!(
+        call(api, GUEST, "DELETE", "/queues/%2F/q/contents", "").status,
+        204
+    );
+    assert_eq!((listed().len(), delayed()), (0, json!(0)));
+    done(dir, "queue delete q --if-empty");
 }

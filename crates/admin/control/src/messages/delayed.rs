@@ -64,6 +64,7 @@ pub(crate) fn count_for(
 }
 
 pub(crate) struct DelayedBrowser {
+    handle: ControlHandle,
     session: ControlSession,
     /// Where the list continues; `None` at its end.
     next: Option<DelayedPlace>,
@@ -83,6 +84,7 @@ impl DelayedBrowser {
         from: Option<DelayedPlace>,
     ) -> Result<DelayedBrowser, ControlError> {
         let mut browser = DelayedBrowser {
+            handle: handle.within_lead()?,
             session: open_reader(handle)?,
             next: from,
             listed_from: None,
@@ -154,7 +156,7 @@ impl DelayedBrowser {
         Ok(())
     }
 
-    /// Reads the next records. Messages that were due meanwhile are left out.
+    /// Reads the next records. Messages that were due meanwhile are left out, and so are purged ones.
     fn read_some(&mut self) -> Result<(), LoopEnded> {
         let wanted = Vec::from_iter(self.listed.drain(..READ_MAX.min(self.listed.len())));
         let find = |(number, one): (u64, &DelayedMessage)| Command::Find {
@@ -163,7 +165,7 @@ impl DelayedBrowser {
         };
         self.session
             .submit((0..).zip(&wanted).map(find).collect())?;
-        let mut read = Vec::new();
+        let mut read: Vec<(DelayedMessage, Vec<u8>)> = Vec::new();
         for _ in &wanted {
             let InternalEvent {
                 event, mut records, ..
@@ -177,6 +179,22 @@ impl DelayedBrowser {
                 let record = records.pop().unwrap_or_default();
                 read.push((wanted[token.0 as usize], record));
             }
+        }
+        let is_routed =
+            |record: &[u8]| Record::decode(record).is_ok_and(|it| it.envelope.due_queues.is_some());
+        if read.iter().any(|(_, record)| is_routed(record)) {
+            read = self.handle.ask(move |view| {
+                let node = view.event_loop.engine.node();
+                read.retain(|(one, record)| {
+                    let has_queue = |it: Record<'_>| {
+                        !node
+                            .due_queues(&it.envelope, one.message.index())
+                            .is_empty()
+                    };
+                    !is_routed(record) || Record::decode(record).is_ok_and(has_queue)
+                });
+                read
+            })?;
         }
         // Records in memory are answered before those on disk.
         read.sort_unstable_by_key(|(one, _)| (one.due, one.message));

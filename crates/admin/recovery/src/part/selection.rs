@@ -9,7 +9,7 @@ use broker::command_batch::Destination;
 use broker::id::{AddressId, ConsumerGroupId, Durability, PartitionId, ShardId};
 use broker::index_entry::IndexEntry;
 use broker::offsets::{restore_mark, stream_restore_mark};
-use broker::queue_bookmarks::PURGED_UNTIL;
+use broker::queue_bookmarks::{DELAYED_BYTES, DELAYED_MESSAGES, PURGED_UNTIL};
 use broker::record::Record;
 use broker::retained::RetainedSet;
 use broker::streams::StreamTracking;
@@ -151,7 +151,8 @@ impl VhostPart {
             delayed.index.read_all(reader, &mut |read| {
                 if let Ok((_, Record { envelope, .. })) = read {
                     if envelope.due_queues.is_some() {
-                        needed.extend(envelope.due_queue_names().map(|name| label("queue", name)));
+                        let names = envelope.due_queue_names().filter(|name| !name.is_empty());
+                        needed.extend(names.map(|name| label("queue", name)));
                     } else if envelope.address.is_empty() {
                         needed.extend(["queue", "stream"].map(|kind| label(kind, envelope.key)));
                     } else {
@@ -340,7 +341,8 @@ impl<'r> PartSelection<'r> {
         let (tracked, others): (Vec<_>, Vec<_>) = (node.queue_bookmarks(id, None))
             .map(|(name, value)| (name.to_string(), value))
             .partition(|(name, _)| StreamTracking::of(name).is_some());
-        if others.iter().any(|(name, _)| name != PURGED_UNTIL) {
+        let own = [PURGED_UNTIL, DELAYED_MESSAGES, DELAYED_BYTES];
+        if others.iter().any(|(name, _)| !own.contains(&name.as_str())) {
             self.note("the packet identifiers of MQTT's unfinished QoS 2 exchanges");
         }
         let log = node.log_state().queue(id).map(|it| it.log().next().0);

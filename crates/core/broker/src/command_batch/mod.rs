@@ -387,7 +387,8 @@ impl CommandBatch {
                 token: publish.token.filter(|_| is_last),
                 ..publish
             };
-            self.hold(session, copy, hold, native);
+            let unanswered = (publish.token != copy.token).then(|| hold.unanswered());
+            self.hold(session, copy, unanswered.as_ref().unwrap_or(hold), native);
         }
         if has_destinations {
             self.publish(session, publish, native);

@@ -162,11 +162,16 @@ impl Dispatch {
         !self.refusing.is_empty()
     }
 
-    /// Whether a queue is too full for a message that is stored behind some `earlier` ones.
+    pub fn may_refuse_in(&self, id: QueueId) -> bool {
+        self.refusing.contains_key(&id)
+    }
+
+    /// Whether a queue is too full for a message that is stored behind some `earlier` ones. No consumer can take
+    /// the `delayed` ones yet.
     pub fn refuses(
         &mut self,
         id: QueueId,
-        earlier: MessageTotals,
+        (earlier, delayed): (MessageTotals, MessageTotals),
         body_size: u32,
         shard_state: &ShardState,
     ) -> bool {
@@ -180,7 +185,13 @@ impl Dispatch {
             return false;
         };
         let incoming = incoming.totals(known.stored(), shard_state.applied());
-        self.is_full(id, limits, incoming.plus(earlier), body_size, shard_state)
+        self.is_full(
+            id,
+            limits,
+            (incoming.plus(earlier), delayed),
+            body_size,
+            shard_state,
+        )
     }
 
     /// Whether a queue keeps a message that is moved there, and all that it has, until a consumer
@@ -194,8 +205,13 @@ impl Dispatch {
             Some(incoming) => incoming.totals(known.stored(), shard_state.applied()),
             None => self.moved.totals(id, shard_state.applied()),
         };
-        !self.is_full(id, &limits, incoming, body_size, shard_state)
-            && !self.could_drop(id, incoming, body_size, shard_state)
+        !self.is_full(
+            id,
+            &limits,
+            (incoming, MessageTotals::default()),
+            body_size,
+            shard_state,
+        ) && !self.could_drop(id, incoming, body_size, shard_state)
     }
 
     /// Whether a queue with this message and some `earlier` ones drops any of them if its consumers
@@ -226,7 +242,7 @@ impl Dispatch {
         &mut self,
         id: QueueId,
         limits: &LengthLimits,
-        earlier: MessageTotals,
+        (earlier, delayed): (MessageTotals, MessageTotals),
         body_size: u32,
         shard_state: &ShardState,
     ) -> bool {
@@ -235,7 +251,7 @@ impl Dispatch {
         };
         let limits = queue.widened(*limits, known);
         let mut totals = queue.ready_totals(known).plus(earlier);
-        let waiting = queue.undelivered.plus(queue.delayed_totals);
+        let waiting = queue.undelivered.plus(queue.delayed_totals).plus(delayed);
         let is_full = |totals: MessageTotals| {
             let mut totals = totals.plus(waiting);
             totals.add(body_size);

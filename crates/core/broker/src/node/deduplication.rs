@@ -298,6 +298,10 @@ impl Node {
         self.visible
             .work()
             .charge(cost::REPUBLISH + cost::bytes(native.len()));
+        for hold in &targets.holds {
+            let stored = self.shards[ShardId::LOG].upcoming();
+            self.count_delayed(&envelope.held(hold), stored, 1);
+        }
         let tag_hash = (self.tag_hash)(envelope.key);
         let first = PerShard::new(|shard| self.republisher.batch(shard).heads.len());
         self.republisher

@@ -411,6 +411,7 @@ impl Node {
             self.unqueued.leaves(place, message, entry.size(), &record);
             let fact = self.timer_progress.cancel(place, entry, &record);
             self.republisher.joined_fact(fact);
+            self.count_delayed(&record.envelope, message.index(), -1);
         }
         ScanFlow::Continue
     }

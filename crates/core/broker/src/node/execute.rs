@@ -249,7 +249,7 @@ impl Node {
         queue: QueueId,
         cx: &mut BatchContext<'_>,
     ) {
-        let messages = self.purge(queue);
+        let messages = self.purge(queue) + self.delayed_for(queue).messages;
         self.take_facts(cx);
         self.purge_delayed(queue, cx);
         let (by, action) = (Some(session), ReportedAction::Purge);

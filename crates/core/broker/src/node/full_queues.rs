@@ -79,7 +79,7 @@ impl Node {
         self.planned.has_restore_marks() && self.check_open(queue).is_err()
     }
 
-    /// Whether a queue is too full for a message behind some `earlier` ones, and those that wait for room.
+    /// Whether a queue is too full for a message behind some `earlier` ones, and those that wait outside of it.
     pub(super) fn refuses(
         &mut self,
         queue: QueueId,
@@ -89,7 +89,13 @@ impl Node {
         if self.is_closed(queue) {
             return true;
         }
-        let earlier = earlier.plus(self.waiting_for(queue));
+        if !self.shard(queue).dispatch.may_refuse_in(queue) {
+            return false;
+        }
+        let earlier = (
+            earlier.plus(self.waiting_for(queue)),
+            self.delayed_for(queue),
+        );
         let shard = self.shard(queue);
         let state = &shard.state;
         shard.dispatch.refuses(queue, earlier, body_size, state)
@@ -119,6 +125,10 @@ impl Node {
             self.drop_copies(copies, context);
             return Admission::Refused;
         }
+        let due_queues = self.refusable_queues(copies[ShardId::LOG], context);
+        if !due_queues.is_empty() {
+            return self.admit_delayed(due_queues, session, token, copies, context);
+        }
         let (full, has_partition) = self.full_destinations(copies, context);
         let Some(first) = full.first() else {
             return Admission::Complete;
@@ -131,6 +141,38 @@ impl Node {
         }
         self.drop_copies(copies, context);
         Admission::Refused
+    }
+
+    /// [`Node::admit`] for a message that waits for its delivery time.
+    #[inline(never)]
+    fn admit_delayed(
+        &mut self,
+        queues: Vec<QueueId>,
+        session: SessionId,
+        token: &mut Option<Token>,
+        copies: PerShard<Option<BatchSlot>>,
+        context: &mut BatchContext<'_>,
+    ) -> Admission {
+        let copy = copies[ShardId::LOG].expect("a delayed message is logged");
+        let body_size = context.writes[ShardId::LOG].head(copy).summary.body_size;
+        let is_full = |queue: &QueueId| self.refuses(*queue, MessageTotals::default(), body_size);
+        let (full, kept): (Vec<_>, Vec<_>) = queues.into_iter().partition(is_full);
+        let Some(first) = full.first() else {
+            return Admission::Complete;
+        };
+        if let Some(token) = token.take() {
+            context.answer(session, token, Err(self.queue_full(*first)));
+        }
+        for queue in &full {
+            self.note_refusal(*queue, context.now);
+        }
+        self.count_drops(DropReason::Refused, full.len() as u64);
+        if kept.is_empty() {
+            self.drop_copies(copies, context);
+            return Admission::Refused;
+        }
+        self.keep_due_queues(&kept, copy, context);
+        Admission::Partial
     }
 
     #[inline]
@@ -285,10 +327,13 @@ impl Node {
                 {
                     return Some(closed);
                 }
+                let logged = (shard == ShardId::LOG).then_some(copy);
+                let due = self.refusable_queues(logged, context).into_iter();
                 let head = context.writes[shard].head(copy);
                 let body_size = head.summary.body_size;
-                for destination in head.destinations.as_slice() {
-                    let Destination::Queue(queue) = *destination else {
+                let destinations = head.destinations.as_slice().iter().copied();
+                for destination in destinations.chain(due.map(Destination::Queue)) {
+                    let Destination::Queue(queue) = destination else {
                         has_effect = true;
                         continue;
                     };

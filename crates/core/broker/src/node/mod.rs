@@ -48,6 +48,7 @@ mod delayed_scans;
 mod deleted_targets;
 mod digest;
 mod disk_full;
+mod due_queues;
 mod entry_size;
 mod execute;
 mod extras;

@@ -81,6 +81,12 @@ impl Node {
             {
                 self.expect_message(shard, head);
             }
+            if let [Destination::Timer(_)] = head.destinations.as_slice()
+                && head.summary.is_extended
+                && context.branch().is_none()
+            {
+                self.count_published(copy, context);
+            }
         }
         // The publisher gets the id of the durable copy, if there is one.
         let (shard, copy) = first.expect("a published message has a copy");

@@ -15,8 +15,9 @@ use crate::event::CommandAnswer;
 use crate::id::{Durability, Index, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
 use crate::queue_bookmarks::{
-    BookmarkQuery, BookmarkReply, CHANGED_MAX, LISTED_MAX, NAME_BYTES_MAX, NAMES_MAX, PURGED_UNTIL,
-    QUEUE_BYTES_MAX, QueueBookmarkChange, TOTAL_BYTES_MAX, counted_bytes,
+    BookmarkQuery, BookmarkReply, CHANGED_MAX, DELAYED_BYTES, DELAYED_MESSAGES, LISTED_MAX,
+    NAME_BYTES_MAX, NAMES_MAX, PURGED_UNTIL, QUEUE_BYTES_MAX, QueueBookmarkChange, TOTAL_BYTES_MAX,
+    counted_bytes,
 };
 use crate::refusal::Refusal;
 use crate::shard_state::{Fact, QueueBookmarkTable};
@@ -34,6 +35,10 @@ struct UnappliedBookmarks {
 }
 
 impl DecidedBookmarks {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn applied(&mut self, change: &QueueBookmarkChange) {
         if let Some(own) = self.0.get_mut(&change.queue) {
             (change.values.iter()).for_each(|(name, _)| own.values.applied(name));
@@ -120,16 +125,20 @@ impl Node {
 
     /// Logs a change that was checked.
     pub(super) fn log_bookmarks(&mut self, change: QueueBookmarkChange, cx: &mut BatchContext<'_>) {
-        if change.values.is_empty() {
-            return;
+        if !change.values.is_empty() {
+            cx.fact(ShardId::LOG, self.decide_bookmarks(change));
         }
+    }
+
+    /// The caller must log the fact before any later one.
+    pub(super) fn decide_bookmarks(&mut self, change: QueueBookmarkChange) -> Fact {
         let [_, usage] = self.bookmark_usage(&change);
         let own = self.decided_bookmarks.0.entry(change.queue).or_default();
         own.usage = usage;
         for (name, value) in &change.values {
             own.values.decided(Arc::clone(name), *value);
         }
-        cx.fact(ShardId::LOG, Fact::QueueBookmarks(Box::new(change)));
+        Fact::QueueBookmarks(Box::new(change))
     }
 
     /// Drops the messages that wait for their delivery time outside of a quorum queue, when they are due. A search for
@@ -139,7 +148,11 @@ impl Node {
             && self.planned.machine_version() >= MACHINE_VERSION_SEVENTH
         {
             let entry = self.shards[ShardId::LOG].upcoming();
-            let values = vec![(PURGED_UNTIL.into(), Some(entry.0))];
+            let values = vec![
+                (PURGED_UNTIL.into(), Some(entry.0)),
+                (DELAYED_MESSAGES.into(), None),
+                (DELAYED_BYTES.into(), None),
+            ];
             self.log_bookmarks(QueueBookmarkChange { queue, values }, cx);
         }
     }

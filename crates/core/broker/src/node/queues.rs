@@ -60,11 +60,11 @@ impl Node {
             plan.facts.extend(facts);
             inherited = Some((heir, cursors));
         }
-        // Delayed messages can be meant for an earlier queue of the same name.
+        // Delayed messages can be meant for an earlier queue of the same name. One that is not applied has a bookmark.
         let mut successors = Vec::new();
         for fact in &plan.facts {
             if let TopologyFact::QueueSet { id, .. } = fact
-                && self.delayed_messages() > 0
+                && (self.delayed_messages() > 0 || !self.decided_bookmarks.is_empty())
                 && self.planned.queue_by_id(*id).is_none()
             {
                 successors.push(*id);
@@ -294,7 +294,6 @@ impl Node {
             && (status.ready + status.delayed + status.undelivered + status.awaiting_room > 0
                 || self.has_incoming(queue.id, context)
                 || self.has_prepared(queue.id)
-                || self.may_await_delayed(namespace, queue.id)
                 || self.is_removing_from(queue.id))
         {
             return Err(Refusal::NotEmpty { name: name.into() });
@@ -302,16 +301,6 @@ impl Node {
         let name = queue.spec.name.clone();
         self.change(namespace, &TopologyChange::DeleteQueue { name }, context)?;
         Ok(CommandAnswer::Deleted(status))
-    }
-
-    /// Whether a message with a delivery time may be meant for this queue. These are counted only for their addresses.
-    fn may_await_delayed(&self, namespace: NamespaceId, queue: QueueId) -> bool {
-        let is_plain =
-            |it: &Address| it.spec.delay_property.is_none() && it.spec.partitions.is_none();
-        let mut addresses = self.planned.scope(namespace).addresses();
-        self.planned.is_quorum_queue(queue)
-            && self.delayed_messages() > 0
-            && addresses.any(|it| is_plain(it) && self.held_by(it.id) > 0)
     }
 
     pub(super) fn is_forwarding_from_named(&self, namespace: NamespaceId, name: &str) -> bool {

@@ -23,7 +23,7 @@ impl Node {
     pub fn queue_report(&self, queue: QueueId) -> Option<QueueReport> {
         let shard = &self.shards[queue.shard()];
         let mut report = shard.dispatch.queue_report(queue, &shard.state)?;
-        report.status.awaiting_room = self.waiting_for(queue).messages;
+        report.status = self.with_waiting(queue, report.status);
         Some(report)
     }
 
@@ -44,13 +44,18 @@ impl Node {
             .first_waiting(partition, group)
     }
 
-    /// The status of a queue, with the messages that wait for room in it.
+    /// The status of a queue, with the messages that wait outside of it.
     pub(super) fn status_for_deletion(&self, queue: QueueId) -> QueueStatus {
         let shard = &self.shards[queue.shard()];
         let status = shard.dispatch.status(queue, &shard.state);
+        self.with_waiting(queue, status.unwrap_or_default())
+    }
+
+    fn with_waiting(&self, queue: QueueId, status: QueueStatus) -> QueueStatus {
         QueueStatus {
+            delayed: status.delayed + self.delayed_for(queue).messages,
             awaiting_room: self.waiting_for(queue).messages,
-            ..status.unwrap_or_default()
+            ..status
         }
     }
 

@@ -189,8 +189,7 @@ impl Node {
         }
     }
 
-    /// Those of its [queues](Envelope::due_queues) that exist, were not purged since the log entry `stored`, and
-    /// have not received the message before.
+    /// Those of its [queues](Node::due_queues) that have not received the message before.
     pub(super) fn route_to_due_queues(
         &mut self,
         (record, stored): (&Record<'_>, Index),
@@ -200,13 +199,8 @@ impl Node {
         let envelope = &record.envelope;
         let mut targets = RepublishTargets::none();
         records.with_properties(record, &mut |properties| {
-            let names = self.planned.scope(envelope.namespace);
-            for name in envelope.due_queue_names() {
-                if let Some(id) = names.queue(name).map(|queue| queue.id)
-                    && self.planned.is_quorum_queue(id)
-                    && !self.has_purged_delayed(id, stored)
-                    && !self.find_key(id, properties, (envelope.expires, now), &mut targets.found)
-                {
+            for id in self.due_queues(envelope, stored) {
+                if !self.find_key(id, properties, (envelope.expires, now), &mut targets.found) {
                     targets.destinations.push(Destination::Queue(id));
                 }
             }

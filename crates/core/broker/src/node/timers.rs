@@ -358,6 +358,7 @@ impl Node {
             } = timer_position;
             let place = DelayedPlace { bucket, position };
             self.unqueued.leaves(place, due.message(), size, &record);
+            self.count_delayed(&record.envelope, due.index, -1);
             if self.examine_due((due.message(), due.at), &record, now, records) {
                 continue;
             }

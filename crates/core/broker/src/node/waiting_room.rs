@@ -259,7 +259,7 @@ impl Node {
         let bytes_max = known.and_then(|known| known.length_limits()?.body_bytes_max);
         let bytes_max = bytes_max.and_then(|max| u32::try_from(max).ok());
         let body_size = entry.aux().min(bytes_max.unwrap_or(u32::MAX));
-        let (earlier, state) = (MessageTotals::default(), &shard.state);
+        let (earlier, state) = (Default::default(), &shard.state);
         !shard.dispatch.refuses(queue, earlier, body_size, state)
     }
 

@@ -39,6 +39,15 @@ impl Hold {
             queues: None,
         }
     }
+
+    /// For a copy whose publisher is confirmed with another one. An empty name forbids its queues to refuse it.
+    pub(crate) fn unanswered(&self) -> Hold {
+        let queues = self.queues.as_deref();
+        Hold {
+            queues: queues.map(|names| Arc::from([names, &[0][..]].concat())),
+            ..self.clone()
+        }
+    }
 }
 
 /// The destinations of a message. Reused for the next message, to avoid allocations.

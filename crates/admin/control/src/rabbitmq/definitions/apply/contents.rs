@@ -95,21 +95,15 @@ impl Contents {
         while !self.is_partial
             && let Some((delayed, record)) = browser.next()?
         {
-            // The queue counts a message that waits for room in it.
+            // The queue counts a message that waits for room in it, or for its delivery time.
             if let Ok(Record { envelope, .. }) = Record::decode(&record)
                 && !delayed.awaits_room
+                && envelope.due_queues.is_none()
                 && draft.prunes(envelope.namespace)
             {
-                let route = |address: &str, key: &str| {
-                    (envelope.namespace, address.to_owned(), Some(key.to_owned()))
-                };
-                if envelope.due_queues.is_some() {
-                    // It has been routed, and needs only its queues.
-                    let routes = envelope.due_queue_names().map(|queue| route("", queue));
-                    self.delayed.extend(routes);
-                } else {
-                    self.delayed.insert(route(envelope.address, envelope.key));
-                }
+                let (address, key) = (envelope.address.to_string(), envelope.key.to_string());
+                self.delayed
+                    .insert((envelope.namespace, address, Some(key)));
             }
             self.is_partial = Instant::now() > end;
         }
