@@ -473,7 +473,13 @@ impl ServerConfig {
         let (mut unread, mut foreign) = (environment.clone(), ForeignSettings::default());
         if let Some(image) = &mut image {
             foreign.apply(in_files, &mut table)?;
-            image.read_originals(&mut table, &mut unread, &mut foreign, launch)?;
+            image.read_originals(
+                &mut table,
+                &mut unread,
+                &mut foreign,
+                launch,
+                node.is_some(),
+            )?;
         }
         unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name)));
         let is_image = table

@@ -21,6 +21,17 @@ const DEFAULT_USER: &str = "user";
 const DEFAULT_PASSWORD: &str = "bitnami";
 const NODE_TYPE: &str = "RABBITMQ_NODE_TYPE";
 const FIRST_NODE: &str = "RABBITMQ_CLUSTER_NODE_NAME";
+/// Each is Bitnami's alone, or makes the entry point start `rabbitmq-server` without any script.
+const MAY_BE_BITNAMI: [&str; 8] = [
+    "RABBITMQ_USERNAME",
+    WEB_ACCESS,
+    NODE_TYPE,
+    FIRST_NODE,
+    "RABBITMQ_NODE_NAME",
+    "RABBITMQ_NODENAME",
+    "RABBITMQ_ERL_COOKIE",
+    "RABBITMQ_ERLANG_COOKIE",
+];
 const FILES: [(&str, &str); 3] = [
     (
         "bitnami/rabbitmq/conf/rabbitmq.conf",
@@ -81,12 +92,18 @@ pub(crate) fn read_variable_files(environment: &mut Vec<(String, String)>) -> Tr
     found
 }
 
-/// Replaces Bitnami's variables. One of the official image comes first. Files are below `root`.
-pub(super) fn rename(environment: &mut Vec<(String, String)>, root: &Path) -> TranslatedSettings {
+/// Replaces Bitnami's variables. One of the official image comes first. Files are below `root`. `is_node`: the
+/// command is `rabbitmq-server`.
+pub(super) fn rename(
+    environment: &mut Vec<(String, String)>,
+    root: &Path,
+    is_node: bool,
+) -> TranslatedSettings {
     let mut found = TranslatedSettings::default();
-    let is_official = [USER, PASSWORD]
-        .iter()
-        .any(|it| value(environment, it).is_some());
+    let has_any = |names: &[&str]| names.iter().any(|it| value(environment, it).is_some());
+    // Start scripts for the official image add the user of this variable, with `RABBITMQ_PASSWORD`.
+    let is_of_script = is_node && has_any(&["RABBITMQ_USER"]) && !has_any(&MAY_BE_BITNAMI);
+    let is_official = is_of_script || has_any(&[USER, PASSWORD]);
     let mut note = |key: &str, outcome| {
         let (place, key) = ("environment".into(), key.into());
         found.keys.push(TranslatedKey {

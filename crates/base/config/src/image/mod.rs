@@ -122,11 +122,12 @@ impl ContainerImage {
         environment: &mut Vec<(String, String)>,
         foreign: &mut ForeignSettings,
         launch: Option<&RocketmqLaunch>,
+        is_node: bool,
     ) -> Result<(), ConfigError> {
         foreign.is_in_image = true;
         // `place_data` reads them.
         environment.retain(|(name, _)| !name.starts_with("RABBITMQ_MNESIA_"));
-        foreign.apply(bitnami::rename(environment, Path::new("/")), table)?;
+        foreign.apply(bitnami::rename(environment, Path::new("/"), is_node), table)?;
         if let Some(file) = activemq::find_file(environment, Path::new("/")) {
             set_default(table, "activemq.file", &*file.to_string_lossy());
         }

@@ -612,8 +612,27 @@ fn bitnamis_variables_and_files_yield_to_the_official_ones() {
     }
     container.write("bitnami/rabbitmq/conf/custom.conf", "");
     let mut environment = Vec::new();
-    bitnami::rename(&mut environment, &container.path(""));
+    bitnami::rename(&mut environment, &container.path(""), false);
     assert_eq!(environment[0].0, "RABBITMQ_CONFIG_FILES");
+}
+
+#[test]
+fn the_password_of_a_start_script_is_not_bitnamis() {
+    let container = TestContainer::new();
+    for (text, is_node, is_bitnamis) in [
+        ("RABBITMQ_USER=app", true, false),
+        ("RABBITMQ_USER=app", false, true),
+        ("RABBITMQ_USER=app RABBITMQ_ERL_COOKIE=c", true, true),
+        ("RABBITMQ_USER=app RABBITMQ_USERNAME=app", true, true),
+        ("", true, true),
+    ] {
+        let mut environment = variables(&format!("RABBITMQ_PASSWORD=x {text}"));
+        bitnami::rename(&mut environment, &container.path(""), is_node);
+        let has_user = environment
+            .iter()
+            .any(|(name, _)| name == "RABBITMQ_DEFAULT_USER");
+        assert_eq!(has_user, is_bitnamis, "{text} {is_node}");
+    }
 }
 
 #[test]
