@@ -124,7 +124,7 @@ fn check_awaited(call: &Call) -> Result<(), UsageError> {
     }
 }
 
-/// Waits until the server of this process, or of the one in the file, is ready.
+/// Waits until the server is ready, while this process or the one in the file lives. That may be a start script.
 fn wait(call: &Call) -> Result<Answer, CtlError> {
     let timeout = call
         .options
@@ -145,17 +145,18 @@ fn wait(call: &Call) -> Result<Answer, CtlError> {
         let process: Option<i64> = given.or_else(in_file);
         let node = call.node();
         if let Some(process) = process {
+            let id = i32::try_from(process).ok().and_then(Pid::from_raw);
+            let is_alive = id.is_some_and(is_running);
             if call
                 .status()
-                .is_ok_and(|status| i64::from(status.process) == process)
+                .is_ok_and(|status| is_alive || i64::from(status.process) == process)
             {
                 let text =
                     format!("Applications 'rabbit_and_plugins' are running on node '{node}'");
                 return Ok(Answer::Text(text));
             }
-            let id = i32::try_from(process).ok().and_then(Pid::from_raw);
             let may_be_replaced = given.is_none() && begun.elapsed() < STALE_FILE_WAIT;
-            if !id.is_some_and(is_running) && !may_be_replaced {
+            if !is_alive && !may_be_replaced {
                 return Err(CtlError::new(
                     ExitStatus::Unavailable,
                     "process_not_running",

@@ -174,9 +174,11 @@ fn the_server_can_be_closed_to_clients_and_stopped() {
     assert!(status.contains(&"| Is under maintenance?: true".to_owned()));
     answer("rabbitmqctl resume_listeners");
     assert!(accepts(address));
-    let id = server.process.id();
-    let ready = answer(&format!("rabbitmqctl wait --pid {id}"));
-    assert!(ready[0].contains("are running"), "{ready:?}");
+    // A start script may give its own number.
+    for id in [server.process.id(), std::process::id()] {
+        let ready = answer(&format!("rabbitmqctl wait --pid {id} --timeout 60"));
+        assert!(ready[0].contains("are running"), "{ready:?}");
+    }
     let stopped = answer("rabbitmqctl shutdown");
     assert!(
         stopped[2].ends_with("successfully shut down"),
