@@ -120,12 +120,6 @@ fn read_folder(
     around: ConfSurroundings,
 ) -> Result<ConfFiles, ConfigError> {
     let mut lines = Vec::new();
-    // RabbitMQ's image has loaded this file by itself.
-    let definitions = path.join("definitions.json");
-    if definitions.is_file() {
-        let name = definitions.to_string_lossy();
-        lines.push(ConfLine::new(&name, "management.load_definitions", &name));
-    }
     read_env_file(Some(path), variables)?;
     if around.is_trial {
         lines.extend(variables.look_for_files_in(path));
@@ -134,6 +128,12 @@ fn read_folder(
     lines.extend(hidden_by_old_format(&files));
     let read = read_files(files)?;
     lines.extend(read.lines);
+    // RabbitMQ's image has loaded this file by itself.
+    let (definitions, key) = (path.join("definitions.json"), "management.load_definitions");
+    if definitions.is_file() && lines.iter().all(|line| line.key != key) {
+        let name = definitions.to_string_lossy();
+        lines.insert(0, ConfLine::new(&name, key, &name));
+    }
     Ok(ConfFiles { lines, ..read })
 }
 

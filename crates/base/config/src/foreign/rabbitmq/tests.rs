@@ -46,6 +46,21 @@ pub(super) fn load(file: &Path, environment: &[(&str, &str)]) -> Result<ServerCo
 }
 
 #[test]
+fn named_definitions_in_the_folder_are_not_called_without_effect() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("definitions.json");
+    fs::write(&file, "{}").unwrap();
+    let text = format!("management.load_definitions = {}", file.display());
+    fs::write(folder.path().join("rabbitmq.conf"), text).unwrap();
+    let found = super::translate(Some(folder.path()), &[], ConfSurroundings::default()).unwrap();
+    let outcomes = Vec::from_iter(found.keys.iter().map(|it| &it.outcome));
+    assert!(
+        matches!(outcomes[..], [KeyOutcome::Taken(_)]),
+        "{outcomes:?}"
+    );
+}
+
+#[test]
 fn a_usual_file_becomes_an_equivalent_configuration() {
     let translation = translate(USUAL);
     translation.check().unwrap();
