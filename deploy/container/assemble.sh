@@ -44,6 +44,7 @@ system() {
     each 'group nsswitch.conf passwd' file etc/
     sed -i "/^rabbitmq:/ s/999:999/$rabbitmq_ids/" etc/passwd
     sed -i "/^rabbitmq:/ s/999/${rabbitmq_ids#*:}/" etc/group
+    script apk apk
     script curl curl
     script nc nc
     script netstat netstat

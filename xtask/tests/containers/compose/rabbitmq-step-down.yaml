@@ -10,6 +10,9 @@ x-check:
       if [ "$(id -u)" = 0 ]; then
           test "$(gosu 7 id -u) $(gosu 999 id -G) $(gosu rabbitmq:troika id -G)" = "7 999 10001"
           if gosu stranger true || gosu rabbitmq:strangers true; then exit 1; fi
+          apk update
+          apk add --no-cache bash curl su-exec
+          if apk add curl jq || apk upgrade; then exit 1; fi
           chown rabbitmq /var/lib/rabbitmq
           exec su-exec rabbitmq "$0" "$@"
       fi
