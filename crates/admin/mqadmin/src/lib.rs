@@ -41,7 +41,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::error::ContextKind;
+use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use config::private_file;
 use remoting::RequestCode;
 use terminal::say::{complain_plainly, print};
@@ -273,14 +274,43 @@ fn parse(words: &[String]) -> Result<Option<AdminLine>, String> {
         };
         *word = name.to_owned();
     }
-    match AdminLine::try_parse_from(words) {
+    match read_line(words) {
         Ok(line) => Ok(Some(line)),
-        Err(error) if error.use_stderr() => Err(error.to_string()),
+        Err(mut error) if error.use_stderr() => {
+            // The advice to write `--` would make a stray word of an unknown option.
+            error.remove(ContextKind::Suggested);
+            Err(error.to_string())
+        }
         Err(help) => {
             print(format_args!("{help}"));
             Ok(None)
         }
     }
+}
+
+/// Apache's tool skips the words that belong to no option. The commands for access refuse them here, since such a word
+/// may be a restriction, or the rest of a password.
+fn read_line(words: Vec<String>) -> Result<AdminLine, clap::Error> {
+    const STRAY: &str = "stray";
+    let tool = AdminLine::command().mut_subcommands(|it| {
+        let is_for_access = users::UserCommand::has_subcommand(it.get_name())
+            || accounts::AccountCommand::has_subcommand(it.get_name());
+        match is_for_access {
+            true => it,
+            false => it.arg(Arg::new(STRAY).action(ArgAction::Append).hide(true)),
+        }
+    });
+    let matches = tool.try_get_matches_from(words)?;
+    if let Some((_, options)) = matches.subcommand()
+        && let Ok(Some(stray)) = options.try_get_many::<String>(STRAY)
+    {
+        for word in stray.filter(|word| !word.is_empty()) {
+            warn(&format!(
+                "{word:?} is without effect, as with Apache's tool: it is the value of no option"
+            ));
+        }
+    }
+    AdminLine::from_arg_matches(&matches)
 }
 
 fn execute(line: AdminLine) -> Result<(), String> {
@@ -407,6 +437,8 @@ mod tests {
             "updateBrokerConfig -blocalhost:10911 -kenablePropertyFilter -vtrue",
             "sendMessage -t T -p -1 --tag a",
             "topicList -c",
+            "topicList -c DefaultCluster -n a:1",
+            "updateTopic one -t T two three -c C \r",
             "updateAclConfig -c C -a account -s -secret- -t a=PUB|SUB,b=DENY -m true",
             "deleteAccessConfig -b a:1 -a account",
             "createAcl -c C -s User:ann -r Topic:a,Group:* -a Pub,Sub -d Allow",
@@ -455,7 +487,9 @@ mod tests {
             ("consumeMessage -t T -c 0", "--MessageNumber"),
             ("checkMsgSendRT -t T -s 41943040", "between 1 and 4194304"),
             ("updateOrderConf -t T -m put", "--orderConf"),
-            ("topicList -x", "'-x'"),
+            ("topicList -x", "'-x' found\n\nUsage"),
+            ("createUser -c C -u ann -p two words", "'words'"),
+            ("updateAclConfig -c C -a ann -s s a=DENY", "'a=DENY'"),
             ("updateTopic -t T", "--brokerAddr"),
             ("updateTopic -c C", "--topic"),
             ("updateTopic -c C -t T -o yes", "true or false"),
