@@ -11,6 +11,16 @@ use crate::foreign::catalog::fulfilled;
 use crate::keys::bounds;
 use crate::rocketmq::is_host_and_port;
 
+/// The file does not tell its release. RocketMQ 4 always waits for a slave.
+pub(super) const ALWAYS_WAITS: &str = "a SYNC_MASTER without a slave answers SLAVE_NOT_AVAILABLE, and gRPC sends fail, \
+    while RocketMQ 5 waits for a slave only with inSyncReplicas=2; if there is no slave, write brokerRole=ASYNC_MASTER";
+
+/// Whether RocketMQ 5 waits for a slave if this is the file of a `SYNC_MASTER`.
+pub(super) fn asks_for_copy(file: &BrokerConfFile) -> bool {
+    let replicas = file.value("inSyncReplicas");
+    replicas.is_some_and(|it| number(it, 2..=i64::MAX).is_ok())
+}
+
 /// `None` if the file names no role, or asks for elections.
 pub(super) fn role_of(file: &BrokerConfFile) -> Option<ReplicationRole> {
     let is_on = |key| file.value(key).is_some_and(|it| choice(it) == Ok(true));

@@ -130,6 +130,9 @@ fn translate_lines(
     if part == RocketmqPart::Broker && file.value(CLEANING_SWITCH).is_none() {
         found.differences.push(UNCLEANED);
     }
+    if translator.role == Some(ReplicationRole::SyncMaster) && !replication::asks_for_copy(file) {
+        found.differences.push(replication::ALWAYS_WAITS);
+    }
     if part == RocketmqPart::Broker && found.get(apache_retention::KEY).is_none() {
         let bytes = apache_retention::FILE_BYTES as i64;
         found.set(

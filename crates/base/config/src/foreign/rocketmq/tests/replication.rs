@@ -33,6 +33,22 @@ fn every_key_of_a_role_arrives() {
 }
 
 #[test]
+fn a_sync_master_that_rocketmq_5_runs_alone_is_a_difference() {
+    for (conf, differs) in [
+        ("brokerRole=SYNC_MASTER", true),
+        ("brokerRole=SYNC_MASTER\ninSyncReplicas=1", true),
+        ("brokerRole=SYNC_MASTER\ninSyncReplicas=2", false),
+        ("brokerRole=ASYNC_MASTER", false),
+        (SLAVE, false),
+    ] {
+        let found = translate_bytes(Path::new("f"), conf.as_bytes()).unwrap();
+        let mut differences = found.differences.iter();
+        let is_named = differences.any(|it| it.contains("SLAVE_NOT_AVAILABLE"));
+        assert_eq!(is_named, differs, "{conf}");
+    }
+}
+
+#[test]
 fn a_role_that_cannot_work_is_refused() {
     let sync = "brokerRole=SYNC_MASTER";
     for (conf, own, error) in [
