@@ -103,6 +103,8 @@ contents() {
     for name in play.sh runbroker.sh runserver.sh; do
         install -m 755 "$sources/bin/rocketmq-script" "$rocketmq_home/bin/$name"
     done
+    # With `USER rocketmq`, the logs and the marks for mqshutdown go there.
+    install -d -m 1777 home/rocketmq
     for last in $rocketmq_releases; do
         for number in $(seq 0 "${last##*.}"); do
             link ../../$rocketmq_home "home/rocketmq/rocketmq-${last%.*}.$number"

@@ -8,6 +8,6 @@ services:
     environment: [TROIKA_TRUST=private]
     ports: ["9876:9876"]
     volumes: ["./broker.conf:/opt/rocketmq-4.9.7/conf/broker.conf", "store:/srv"]
-    healthcheck: {test: netstat -tlnp | grep 10911}
+    healthcheck: {test: netstat -tlnp | grep 10911 && su rocketmq -c 'mkdir -p /home/rocketmq/own'}
 volumes:
   store:
