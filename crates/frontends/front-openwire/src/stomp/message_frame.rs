@@ -216,6 +216,11 @@ pub(crate) fn write_content(
         OpenwireValueRef::String(name) => StompForm::of_subscription(&name.to_str()).ok()?,
         _ => None,
     };
+    // The replies of the statistics plugin have this type.
+    let advisory_form = || {
+        let kind = message.message_type.as_ref()?;
+        (*kind == "Advisory").then_some(StompForm::Xml)
+    };
     let plain = message.plain_content(INFLATED_BYTES_MAX);
     let body = match &plain {
         Ok(Some(plain)) => plain_body(message.kind, plain),
@@ -234,7 +239,7 @@ pub(crate) fn write_content(
             let described = ("transformation", form.advisory_name());
             (advisory_forms::write(subject, form), Some(described))
         }
-        (PortableBody::Map(entries), _) => match form.or_else(own_form) {
+        (PortableBody::Map(entries), _) => match form.or_else(own_form).or_else(advisory_form) {
             Some(form) => (
                 map_forms::write(entries, form),
                 Some(("transformation", form.map_name())),

@@ -98,6 +98,30 @@ fn a_message_without_a_timestamp_has_that_of_its_arrival() {
 }
 
 #[test]
+fn statistics_are_xml_in_activemqs_dialect_unless_the_subscriber_asks_for_json() {
+    let mut settings = ActivemqSettings::default();
+    settings.plugins.statistics = true;
+    for (more, form, size) in [
+        ("", "jms-map-xml", "<string>size</string>"),
+        (
+            " transformation:jms-map-json",
+            "jms-map-json",
+            r#""string":"size""#,
+        ),
+    ] {
+        let world = &mut node(&settings);
+        let session = client(world, Activemq);
+        ask(world, session, "SEND destination:/queue/q");
+        let subscribe = format!("SUBSCRIBE id:1 destination:/temp-queue/r{more}");
+        ask(world, session, &subscribe);
+        let request = "SEND destination:ActiveMQ.Statistics.Destination.q reply-to:/temp-queue/r";
+        let reply = ask(world, session, request);
+        assert_eq!(header(&reply, "transformation"), [form]);
+        check_contains(&reply, &[size]);
+    }
+}
+
+#[test]
 fn statistics_count_and_answer_a_client_of_rabbitmqs_dialect() {
     const REQUEST: &str = "SEND destination:/queue/ActiveMQ.Statistics";
     let mut settings = ActivemqSettings::default();
