@@ -193,7 +193,10 @@ fn the_origin_in_a_message_is_not_trusted() {
         "queue://orders"
     );
     assert_eq!(run(&parked, "retryMessages()"), 0);
-    assert_eq!(run(&parked, "browse()").as_array().unwrap().len(), 1);
+    let rows = run(&parked, "browse()");
+    assert_eq!(rows.as_array().unwrap().len(), 1);
+    let id = rows[0]["JMSMessageID"].as_str().unwrap();
+    assert_eq!(run(&parked, "browseAsTable()")[id], rows[0]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use openwire::{Destination, DestinationInfo, Message};
 use serde_json::{Map, Value};
 use tokio::runtime::Handle;
 
-use super::attribute::JavaType::{self, Boolean, Data, DataList, Int, Long, Text, Void};
+use super::attribute::JavaType::{self, Boolean, Data, DataList, Int, Long, Table, Text, Void};
 use super::broker_attributes::health;
 use super::failure::JmxFailure;
 use super::taking::{OldestMessages, selector_of_id, take};
@@ -141,7 +141,7 @@ const SEND_TEXT_WITH_HEADERS: MbeanOperation = operation(
 
 static TOPIC: [MbeanOperation; 2] = [SEND_TEXT, SEND_TEXT_WITH_HEADERS];
 
-pub(in crate::activemq) static QUEUE: [MbeanOperation; 18] = [
+pub(in crate::activemq) static QUEUE: [MbeanOperation; 20] = [
     SEND_TEXT,
     SEND_TEXT_WITH_HEADERS,
     operation(
@@ -157,6 +157,20 @@ pub(in crate::activemq) static QUEUE: [MbeanOperation; 18] = [
         DataList,
         "Shows the oldest messages that a selector selects, at most 400",
         |call| Ok(call.browse(Some(&call.text(0)))?.into()),
+    ),
+    operation(
+        "browseAsTable",
+        &[],
+        Table,
+        "Shows the oldest messages by their ids, at most 400",
+        |call| call.browse(None).map(by_message_id),
+    ),
+    operation(
+        "browseAsTable",
+        &[("selector", Text)],
+        Table,
+        "Shows the oldest messages that a selector selects by their ids, at most 400",
+        |call| call.browse(Some(&call.text(0))).map(by_message_id),
     ),
     operation(
         "getMessage",
@@ -320,6 +334,7 @@ impl MbeanOperation {
         let others = [
             "healthStatus",
             "browse",
+            "browseAsTable",
             "getMessage",
             "isPaused",
             "sendTextMessage",
@@ -339,6 +354,11 @@ impl MbeanOperation {
     pub fn signature(&self) -> String {
         format!("({})", self.types().collect::<Vec<_>>().join(","))
     }
+}
+
+fn by_message_id(rows: Vec<Value>) -> Value {
+    let id = |row: &Value| row["JMSMessageID"].as_str().unwrap_or_default().to_owned();
+    rows.into_iter().map(|row| (id(&row), row)).collect()
 }
 
 /// Whether ActiveMQ's clients mean other destinations by this name, or have options in it.
