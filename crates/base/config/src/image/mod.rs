@@ -71,6 +71,8 @@ pub(crate) struct ContainerImage {
     is_chosen: bool,
     /// ActiveMQ's variables, if they ask no client for a password.
     console: Option<TranslatedSettings>,
+    /// These variables with the console's default account, for an `activemq.xml` that turns out to have no users.
+    console_with_admin: Option<TranslatedSettings>,
     /// The files of ActiveMQ's web console, if there is no `activemq.xml`.
     console_files: Option<TranslatedSettings>,
     /// Troika's own settings have users.
@@ -108,6 +110,7 @@ impl ContainerImage {
             own: own.into(),
             is_chosen,
             console: None,
+            console_with_admin: None,
             console_files: None,
             has_users: crate::logins::has_users(table),
             named_ports: ListenerName::named_in(table),
@@ -148,6 +151,7 @@ impl ContainerImage {
             return foreign.apply(found, table);
         }
         self.console = Some(found);
+        self.console_with_admin = has_file.then(|| activemq::translate(environment, false));
         Ok(())
     }
 
@@ -166,7 +170,9 @@ impl ContainerImage {
             }
             foreign.apply(found, table)?;
         }
-        let Some(mut found) = self.console.take() else {
+        let keeps_admin = is_open && !has_user && !is_set(table, activemq::LOGIN_KEY);
+        let with_admin = self.console_with_admin.take().filter(|_| keeps_admin);
+        let Some(mut found) = with_admin.or(self.console.take()) else {
             return Ok(false);
         };
         let of_console = std::mem::take(&mut found.console_users);

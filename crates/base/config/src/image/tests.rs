@@ -416,6 +416,32 @@ fn beside_activemq_xml_the_account_of_the_console_is_no_user_of_the_broker() {
 }
 
 #[test]
+fn a_variable_for_a_client_leaves_the_console_its_default_account() {
+    let container = TestContainer::new();
+    container.write(
+        "conf/activemq.xml",
+        "<beans><broker/><import resource='jetty.xml'/></beans>",
+    );
+    let folder = container.path("conf");
+    let users = |more: &str| {
+        let text = format!(
+            "ACTIVEMQ_CONF={} ACTIVEMQ_USERS_app=x {more}",
+            folder.display()
+        );
+        let users = load(&container, &text).unwrap().users;
+        let names = users
+            .iter()
+            .map(|it| format!("{}:{}", it.name, it.loopback_only));
+        Vec::from_iter(names).join(" ")
+    };
+    assert_eq!(users(""), "admin:true app:false");
+    assert_eq!(users("ACTIVEMQ_CONFIG_DEFAULTACCOUNT=false"), "app:false");
+    assert!(!users("TROIKA_USER=a TROIKA_PASSWORD=b").contains("admin"));
+    container.write("conf/jetty-realm.properties", "ops: sesame, admin");
+    assert_eq!(users(""), "ops:false app:false");
+}
+
+#[test]
 fn a_realm_without_activemq_xml_replaces_the_default_users() {
     let container = TestContainer::new();
     container.write("conf/jetty-realm.properties", "ops: sesame, admin");
