@@ -170,6 +170,10 @@ impl ContainerImage {
             }
             foreign.apply(found, table)?;
         }
+        // The realm of ActiveMQ's images has no `guest`.
+        if !is_set(table, "http.activemq_login_optional") {
+            set_default(table, "http.activemq_default_guest", false);
+        }
         let keeps_admin = is_open && !has_user && !is_set(table, activemq::LOGIN_KEY);
         let with_admin = self.console_with_admin.take().filter(|_| keeps_admin);
         let Some(mut found) = with_admin.or(self.console.take()) else {

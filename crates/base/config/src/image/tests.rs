@@ -442,6 +442,14 @@ fn a_variable_for_a_client_leaves_the_console_its_default_account() {
 }
 
 #[test]
+fn guest_uses_activemqs_api_only_by_order() {
+    let container = TestContainer::new();
+    let admits = |text| load(&container, text).unwrap().http.activemq_default_guest;
+    assert!(!admits("TROIKA_TRUST=private"));
+    assert!(admits("TROIKA__HTTP__ACTIVEMQ_DEFAULT_GUEST=true"));
+}
+
+#[test]
 fn a_realm_without_activemq_xml_replaces_the_default_users() {
     let container = TestContainer::new();
     container.write("conf/jetty-realm.properties", "ops: sesame, admin");
