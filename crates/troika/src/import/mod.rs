@@ -110,11 +110,20 @@ fn import_file(file: &Path) -> Result<ImportVerdict, String> {
     // The verdict is about a server that starts from the files, which can say more than the printed text.
     let mut verdict = ImportVerdict::of(&translation);
     let unused = KeyOutcome::Changed(activemq::STORE_UNUSED.into());
-    let needs_cluster = verdict.starts() && translation.keys.iter().any(|it| it.outcome == unused);
-    if let Some(xml) = activemq::find(file).filter(|_| needs_cluster) {
+    let needs_cluster = translation.keys.iter().any(|it| it.outcome == unused);
+    if let Some(xml) = activemq::find(file).filter(|_| verdict.starts()) {
         match crate::activemq::load(&xml, None) {
-            Ok(config) => machine::check_secret(&config, &mut verdict),
-            Err(reason) => verdict.add_failed_start(reason),
+            Ok(config) => {
+                if needs_cluster {
+                    machine::check_secret(&config, &mut verdict);
+                }
+                if let Err(refusal) = config.check_other_data() {
+                    verdict.add_condition(&format!("the first start is refused: {refusal}"));
+                }
+            }
+            Err(reason) if needs_cluster => verdict.add_failed_start(reason),
+            // The printed configuration is checked below.
+            Err(_) => {}
         }
     }
     let translation = translation.without_store();

@@ -31,6 +31,15 @@ fn a_store_and_keys_without_effect_are_no_differences() {
         <persistenceAdapter><kahaDB directory='store'/></persistenceAdapter>\
         <transportConnectors><transportConnector uri='tcp://0.0.0.0:1'/></transportConnectors></broker></beans>";
     check(&[("activemq.xml", xml)], [0, 0], &["it works as it is."]);
+    let used = [
+        ("activemq.xml", &*xml.replace("'store'", "'.'")),
+        ("db.data", ""),
+    ];
+    check(
+        &used,
+        [0, 0],
+        &["the first start is refused", "TROIKA__START_EMPTY"],
+    );
     let conf = "cleanFileForciblyEnable = false\ndeleteWhen = 04\nlistenPrt = 1\n";
     check(
         &[("broker.conf", conf)],
