@@ -24,11 +24,19 @@ if [ "$*" = serve ] && [ -z "${TROIKA_USER:-}${TROIKA__ROCKETMQ__FILE:-}" ]; the
 fi
 
 # An activemq.xml may be mounted without the files that it names. A mounted folder is left alone.
-for conf in /opt/*activemq*/conf /usr/local/*activemq*/conf; do
-    if [ -f "$conf/activemq.xml" ] && [ -w "$conf" ] && ! grep -q " $conf " /proc/self/mountinfo &&
-        ! grep -q " ${conf%/conf} " /proc/self/mountinfo; then
-        cp -n /usr/share/troika/activemq/* "$conf"
+has_xml=
+for home in /opt/*activemq* /usr/local/*activemq*; do
+    [ -f "$home/conf/activemq.xml" ] || continue
+    has_xml=yes
+    if ! grep -q " $home " /proc/self/mountinfo; then
+        [ ! -w "$home" ] || mkdir -p "$home/data"
+        if [ -w "$home/conf" ] && ! grep -q " $home/conf " /proc/self/mountinfo; then
+            cp -n /usr/share/troika/activemq/* "$home/conf"
+        fi
     fi
+    # Health checks look for this file, and for `activemq` among the processes.
+    data=${ACTIVEMQ_DATA:-$home/data}
+    [ ! -w "$data" ] || export ACTIVEMQ_PIDFILE=${ACTIVEMQ_PIDFILE:-$data/activemq.pid}
 done
 
 # RocketMQ's images work in its folder of scripts.
@@ -54,6 +62,8 @@ if [ "$*" = serve ]; then
     arguments="${RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS:-} ${RABBITMQ_SERVER_START_ARGS:-}"
     if [[ -n $node || $arguments == *-setcookie* || -f /var/lib/rabbitmq/.erlang.cookie ]]; then
         set -- rabbitmq-server
+    elif [ -n "$has_xml" ]; then
+        set -- activemq console
     fi
 fi
 [ -z "$forget" ] || set -- "$@" "$forget"
