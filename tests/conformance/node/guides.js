@@ -1,7 +1,5 @@
 // The manual in a real browser: every page is reached by its links and fits on a phone; the menu, the search
 // and the choice of the language work.
-//
-// The rules of accessibility take most of the time. They check one page of each folder, or all with `audit=all`.
 'use strict';
 
 const { readFileSync } = require('node:fs');
@@ -30,6 +28,7 @@ async function withPage(options, steps) {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const browser = await chromium.launch({ executablePath, timeout: 0 });
   const page = await patientPage(browser, { viewport, locale: 'en-US', ...options });
+  await page.addInitScript(axe);
   const errors = [];
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));
@@ -38,14 +37,9 @@ async function withPage(options, steps) {
   await browser.close();
 }
 
-async function assertFits(page) {
+async function assertUsable(page) {
   const width = await page.evaluate(() => document.documentElement.scrollWidth);
   assert.ok(width <= page.viewportSize().width, `${page.url()} is ${width} wide`);
-}
-
-async function assertUsable(page) {
-  await assertFits(page);
-  await page.evaluate(axe);
   // Describing the elements that pass would be a quarter of the work.
   const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ['violations'] }));
   const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`);
@@ -58,7 +52,7 @@ function arrival(page, address) {
 
 async function open_every_page() {
   await withPage({}, async (page) => {
-    const [seen, audited] = [new Set(), new Set()];
+    const seen = new Set();
     const next = [`${home}/index.html`];
     while (next.length > 0) {
       const address = next.pop();
@@ -70,9 +64,7 @@ async function open_every_page() {
       }
       const response = await page.goto(address);
       assert.equal(response.status(), 200, address);
-      const sample = args.audit === 'all' ? address : new URL('.', address).href;
-      await (audited.has(sample) ? assertFits(page) : assertUsable(page));
-      audited.add(sample);
+      await assertUsable(page);
       const broken = await page.$$eval('img', (all) => all.filter((it) => !it.naturalWidth).map((it) => it.src));
       assert.deepEqual(broken, [], address);
       next.push(...(await linked(page)));

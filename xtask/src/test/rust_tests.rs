@@ -151,7 +151,7 @@ impl<'a> RustTests<'a> {
             CaseAdmission::new(1),
         );
         thread::scope(|scope| {
-            for _ in 0..thread::available_parallelism().map_or(2, usize::from) {
+            for _ in 0..cores() {
                 scope.spawn(|| {
                     let run_next = || {
                         next()
@@ -214,6 +214,10 @@ impl<'a> RustTests<'a> {
         // The runner reports the time of each test only with its unstable options.
         command.args(["-Zunstable-options", "--report-time", "--exact"]);
         command.env("RUSTC_BOOTSTRAP", "1");
+        if program.target.name() == rust_tiers::OPERATOR {
+            // These tests mostly wait for their servers.
+            command.arg(format!("--test-threads={}", 2 * cores()));
+        }
         command
             .env("CARGO_MANIFEST_DIR", &program.home)
             .current_dir(&program.home);
@@ -222,6 +226,10 @@ impl<'a> RustTests<'a> {
         command.envs(threads.map(|(_, count)| (support::io_threads::VARIABLE, count)));
         command
     }
+}
+
+fn cores() -> usize {
+    thread::available_parallelism().map_or(2, usize::from)
 }
 
 /// Stands for all tests that a program has in a tier, so that a resumed run need not build it.

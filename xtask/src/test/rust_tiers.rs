@@ -3,6 +3,8 @@
 use conformance::tier::Tier::{self, All, Ci, Short};
 
 const SIMULATOR: &str = "-p simulator --lib";
+/// Its tests start whole servers.
+pub const OPERATOR: &str = "-p troika --test=operator";
 const PROPERTIES: &str = "-p rights-and-cost --lib";
 
 /// A program, the beginning of its tests' names, and their lowest tier. The first row that matches a test counts.
@@ -14,14 +16,17 @@ const TIERS: &[(&str, &str, Tier)] = &[
     (SIMULATOR, "bridges::planted_faults_are_detected", All),
     (SIMULATOR, "cluster::reattaching::each_omitted_rule_is_detected", All),
     (SIMULATOR, "cluster::tests::a_seed_is_deterministic", All),
-    (PROPERTIES, "cost::a_planted_", All),
-    (PROPERTIES, "cost::greed::a_planted_omission_of_work", All),
     (PROPERTIES, "rights::a_seed_repeats_its_run", All),
-    (PROPERTIES, "rights::the_judge_catches_a_planted_configuration", All),
-    (PROPERTIES, "rights::the_judge_catches_planted_permissions", All),
-    (PROPERTIES, "rights::the_judge_catches_a_planted_home", All),
+    (PROPERTIES, "rights::the_judge_catches_", All),
     // Each run of `nobody_exceeds_its_rights` has a short part of this.
     (PROPERTIES, "rights::tenants_with_the_same_names", All),
+    // Of the other properties, CI has one of each kind.
+    (PROPERTIES, "cost::products_of_limits", Ci),
+    (PROPERTIES, "cost::", All),
+    (PROPERTIES, "rights::outside_users_get_the_answers", All),
+    (PROPERTIES, "ways::clients_see_the_same_at_changing_nodes", Ci),
+    (PROPERTIES, "ways::", All),
+    (PROPERTIES, "", Ci),
     // Of the simulations, a newcomer runs the seeds that have found a fault, and the data of all releases.
     (SIMULATOR, "regression_seeds", Short),
     (SIMULATOR, "bridges::regression_seeds", Short),
@@ -30,13 +35,41 @@ const TIERS: &[(&str, &str, Tier)] = &[
     (SIMULATOR, "frontends::regression_seeds", Short),
     (SIMULATOR, "fixture::", Short),
     (SIMULATOR, "", Ci),
-    // The tests of `second_site` show the same, with fewer nodes.
-    ("-p troika --test=operator", "cluster::the_demo_of_two_sites", All),
-    // CI does the same with the oldest cluster and pair.
-    ("-p troika --test=operator", "released_members::each_cluster_and_pair", All),
-    // These start whole servers.
-    ("-p troika --test=operator", "", Ci),
-    (PROPERTIES, "", Ci),
+    // CI opens a node of each release, and the oldest and the newest cluster and pair.
+    (OPERATOR, "released_members::a_cluster_of_7cabbc064", Ci),
+    (OPERATOR, "released_members::a_pair_of_7cabbc064", Ci),
+    (OPERATOR, "released_members::a_cluster_of_", All),
+    (OPERATOR, "released_members::a_pair_of_", All),
+    (OPERATOR, "released_members::each_cluster_and_pair", All),
+    // These take 5 to 40 s of processor time. CI has cheaper tests of each subject.
+    (OPERATOR, "cluster::the_demo_of_two_sites", All),
+    (OPERATOR, "damage::a_lagging_member", All),
+    (OPERATOR, "damage::members_that_all_start", All),
+    (OPERATOR, "fleets::a_fleet_repeats", All),
+    (OPERATOR, "forced_cleaning::the_leader_makes_room", All),
+    (OPERATOR, "formation::a_list_in_any_order", All),
+    (OPERATOR, "formation::pods_join", All),
+    (OPERATOR, "forwarding::a_request_ends", All),
+    (OPERATOR, "forwarding::a_timeline", All),
+    (OPERATOR, "forwarding::sessions::a_session_holds", All),
+    (OPERATOR, "forwarding::sessions::the_memory", All),
+    (OPERATOR, "grpc::layouts::a_cluster_of_three", All),
+    (OPERATOR, "grpc::layouts::clients_that_read_nothing", All),
+    (OPERATOR, "grpc::layouts::two_masters_with_slaves", All),
+    (OPERATOR, "member_backup::any_member", All),
+    (OPERATOR, "memory::stored_objects::", All),
+    (OPERATOR, "migration::evidence::", All),
+    (OPERATOR, "migration::one_vhost::", All),
+    (OPERATOR, "migration::second_broker::", All),
+    (OPERATOR, "migration::sharing::", All),
+    (OPERATOR, "migration::stored_forms::", All),
+    (OPERATOR, "rabbitmq_server::nodes_join", All),
+    (OPERATOR, "second_site::a_planned_take_over", All),
+    (OPERATOR, "second_site::a_site_that_starts", All),
+    (OPERATOR, "second_site::a_stopped_learner", All),
+    (OPERATOR, "shared_settings::settings_change", All),
+    (OPERATOR, "topology::ten_thousand_queues", All),
+    (OPERATOR, "", Ci),
     ("-p recovery --test=it", "property::", Ci),
 ];
 

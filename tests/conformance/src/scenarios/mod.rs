@@ -398,10 +398,6 @@ fn by_subject() -> Vec<Case> {
         });
     }
     cases.push(Case {
-        needs: &[ScenarioNeed::Tool(system::CHROMIUM)],
-        ..with_argument(plain(ProgramLanguage::Node, "guides"), "audit=all")
-    });
-    cases.push(Case {
         environment: &[("TROIKA__LIMITS__MEMORY_BYTES", "134217728")],
         setup: ServerSetup::Asked,
         ..plain(ProgramLanguage::Python, "amqp_memory_share")

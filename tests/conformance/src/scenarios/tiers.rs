@@ -1,5 +1,5 @@
 //! Assigns the scenarios to the tiers below `--long`. A new scenario runs in CI, unless it repeats another one with a
-//! further client version, or is listed as a slow repeat.
+//! further client version, or is listed as slow.
 
 use super::SHORT_RUN;
 use crate::case::Case;
@@ -16,84 +16,90 @@ const FURTHER_VERSIONS: [(&str, &str); 7] = [
     ("rocketmq-4.9", "rocketmq.PlainAcl"),
 ];
 
-/// Scenarios of `--all`, each with those of CI that show the same.
-#[rustfmt::skip]
-const SLOW_REPEATS: &[(&str, &[&str])] = &[
-    ("amqp_blocked", &["follower: amqp_blocked", "full memory"]),
-    ("amqp_memory_share", &["full memory"]),
-    ("ansible_collection", &["management_tool", "guide docs/reference/tools.md"]),
-    ("cluster an old site stops when one node meets the successor", &["cluster a second site"]),
-    ("cluster confirms resume after a kill of the leader", &[
-        "cluster keeps the confirmed messages of pika after kills of the leader",
-    ]),
-    ("cluster faults", &[
-        "cluster a power failure of all nodes loses nothing confirmed",
-        "cluster any partition, also one-way, heals without a command",
-        "cluster membership changes are safe during faults",
-        "cluster one full or dead follower blocks nobody",
-    ]),
-    ("cluster is added behind a proxy, and another is drained", &[
-        "cluster hands a virtual host to another under load",
-        "cluster of two, recipe of RocketMQ's masters",
-    ]),
-    ("cluster is added to a topic, and another is drained", &[
-        "cluster hands a virtual host to another under load",
-        "cluster of two, recipe of RocketMQ's masters",
-    ]),
-    ("cluster keeps AMQP connections at a full disk", &[
-        "cluster keeps AMQP connections",
-        "cluster a full follower serves a new client that declares a queue",
-    ]),
-    ("cluster keeps AMQP connections when links die", &[
-        "cluster keeps AMQP connections",
-        "cluster any partition, also one-way, heals without a command",
-    ]),
-    ("cluster keeps the XA branches of Spring Boot", &[
-        "cluster elects under XA, jobs and STOMP",
-        "xa.Managed openwire-boot-xa",
-    ]),
-    ("cluster keeps three teams apart", &["guide docs/operate/teams.md", "pauses", "teams"]),
-    ("cluster of two, gRPC client for Node.js", &["cluster of two, recipe of RocketMQ's masters"]),
-    ("cluster of two, Spring Cloud Alibaba's binder", &[
-        "cluster of two, recipe of RocketMQ's masters",
-        "starter.RocketmqSpring rocketmq-spring",
-    ]),
-    ("cluster of two, Spring Cloud Alibaba's binder at mqproxy", &["cluster of two, recipe of RocketMQ's masters"]),
-    ("cluster of two, priorities and lite topics at mqproxy", &["cluster of two, recipe of RocketMQ's masters"]),
-    ("cluster pair recipe of RabbitMQ", &[
-        "cluster cluster recipe of RabbitMQ",
-        "cluster two machines as in the manual",
-    ]),
-    ("cluster soak of one node", &["never_lose forgetful", "full disk"]),
-    ("follower: amqp_memory_share", &["follower: amqp_blocked", "full memory"]),
-    ("guides audit=all", &["guides"]),
-    ("never_lose", &["never_lose forgetful"]),
-    ("never_lose lying", &["cluster checks find the loss of a majority's data"]),
-    ("never_lose queue options", &["never_lose queue options forgetful"]),
-    ("never_lose standby", &["never_lose forgetful", "rocketmq.Standby rocketmq-5.3 standby"]),
-    // The operator tests have these subjects, too: `migration`, `activemq_pair`, `elected_brokers`, `formation` and
-    // `two_machines`.
-    ("amqp_migration", &[
-        "cluster hands a virtual host to another under load",
-        "guide docs/switch/rabbitmq.md",
-        "migration_watch",
-    ]),
-    ("cluster A/B/C of ActiveMQ on shared storage", &[
-        "networks.Networks openwire-5.18",
-        "openwire.Failover openwire-5.18 standby",
-    ]),
-    ("cluster cluster of DLedger's and a controller's files", &["cluster cluster recipe of RocketMQ"]),
-    ("cluster cluster forms from rabbitmq.conf", &["cluster cluster recipe of RabbitMQ"]),
-    ("cluster two machines with a learner", &["cluster two machines and a witness"]),
-    // The simulator has these across elections, and the property of recovery has the last one.
-    ("cluster keeps the leases of POP", &["never_lose POP forgetful"]),
-    ("cluster keeps the sequences and offsets of streams", &["never_lose streams forgetful"]),
-    ("cluster replays queues across an election", &["guide docs/operate/replay.md"]),
-    ("cluster running consumers miss nothing after a restore", &["cluster backup from a follower"]),
+/// The scenarios that take about 10 s of processor time or more, and run from `--all` on. CI keeps such a scenario only
+/// as the main one of a client or tool, of shovels, of the console, of the originals' logins, or of the promise to
+/// lose nothing.
+const SLOW: &[&str] = &[
+    "amqp_blocked",
+    "amqp_memory_share",
+    "amqp_migration",
+    "amqp_shovels",
+    "ansible_collection",
+    "cluster a cut-off node confirms nothing, ends its clients and closes its ports",
+    "cluster a forgotten node stays out",
+    "cluster a full follower serves a new client that declares a queue",
+    "cluster a second site",
+    "cluster A/B/C of ActiveMQ on shared storage",
+    "cluster an old site stops when one node meets the successor",
+    "cluster checks find the loss of a majority's data",
+    "cluster cluster forms from rabbitmq.conf",
+    "cluster cluster of DLedger's and a controller's files",
+    "cluster confirms resume after a kill of the leader",
+    "cluster console",
+    "cluster disk space: a wiped member catches up under load without an alarm",
+    "cluster disk space: each role's alarm ends when the messages are removed",
+    "cluster elects under XA, jobs and STOMP",
+    "cluster faults",
+    "cluster for clients that reach only the proxy",
+    "cluster force-recover",
+    "cluster handover and orderly stop",
+    "cluster hands a virtual host to another under load",
+    "cluster is added behind a proxy, and another is drained",
+    "cluster is added to a topic, and another is drained",
+    "cluster keeps AMQP connections",
+    "cluster keeps AMQP connections at a full disk",
+    "cluster keeps AMQP connections when links die",
+    "cluster keeps the leases of POP",
+    "cluster keeps the sequences and offsets of streams",
+    "cluster keeps the XA branches of Spring Boot",
+    "cluster keeps three teams apart",
+    "cluster kubernetes",
+    "cluster lag has a reason and falls, and catching up does not stop traffic",
+    "cluster membership changes are safe during faults",
+    "cluster no node founds or serves alone, in any start order",
+    "cluster no node gives other routes than the leader",
+    "cluster of two, gRPC client for Node.js",
+    "cluster of two, priorities and lite topics at mqproxy",
+    "cluster of two, recipe of RocketMQ's masters",
+    "cluster of two, Spring Cloud Alibaba's binder",
+    "cluster of two, Spring Cloud Alibaba's binder at mqproxy",
+    "cluster one full or dead follower blocks nobody",
+    "cluster opens the ports of every node",
+    "cluster pair recipe of RabbitMQ",
+    "cluster prometheus",
+    "cluster replays queues across an election",
+    "cluster running consumers miss nothing after a restore",
+    "cluster soak of one node",
+    "cluster two machines and a witness",
+    "cluster two machines with a learner",
+    "cluster upgrade of a held machine version",
+    "cluster with all disks full there is a leader, and consumers drain it",
+    "follower: amqp_memory_share",
+    "full disk",
+    "guide docs/examples.md",
+    "guide docs/start.md",
+    "guide docs/switch/rabbitmq.md",
+    "guide docs/switch/rocketmq.md",
+    "guides",
+    "hostile clients",
+    "logins by backends",
+    "logins_elections",
+    "migration from ActiveMQ",
+    "migration_watch",
+    "networks.Networks openwire-5.18",
+    "never_lose",
+    "never_lose lying",
+    "never_lose POP forgetful",
+    "never_lose queue options",
+    "never_lose standby",
+    "otel_traces",
+    "rocketmq.Migration rocketmq-5.3",
+    "rocketmq_console",
+    "token_provider",
 ];
 
-fn is_slow_repeat(case: &Case) -> bool {
-    SLOW_REPEATS.iter().any(|(name, _)| *name == case.name)
+fn is_slow(case: &Case) -> bool {
+    SLOW.contains(&case.name.as_str())
 }
 
 /// The lowest tier that runs `case`.
@@ -104,7 +110,7 @@ pub fn lowest(case: &Case) -> Tier {
     };
     if SHORT_RUN.contains(&case.name.as_str()) {
         Tier::Short
-    } else if FURTHER_VERSIONS.iter().any(is_repeat) || is_slow_repeat(case) {
+    } else if FURTHER_VERSIONS.iter().any(is_repeat) || is_slow(case) {
         case.tier.max(Tier::All)
     } else {
         case.tier
@@ -184,7 +190,7 @@ mod tests {
         for case in chosen(&["--all"])
             .iter()
             .filter(|case| case.suite().is_none())
-            .filter(|case| !is_slow_to_install(case) && !is_slow_repeat(case))
+            .filter(|case| !is_slow_to_install(case) && !is_slow(case))
         {
             assert!(in_ci.contains(&without_versions(case)), "{}", case.name);
         }
@@ -235,15 +241,10 @@ mod tests {
     }
 
     #[test]
-    fn ci_has_what_a_slow_repeat_repeats() {
+    fn each_slow_scenario_runs_with_all_and_not_in_ci() {
         let (in_ci, all) = (names(&["--ci"]), names(&["--all"]));
-        for (repeat, shown) in SLOW_REPEATS {
-            assert!(
-                all.contains(*repeat)
-                    && !in_ci.contains(*repeat)
-                    && shown.iter().all(|it| in_ci.contains(*it)),
-                "{repeat}"
-            );
+        for name in SLOW {
+            assert!(all.contains(*name) && !in_ci.contains(*name), "{name}");
         }
     }
 
