@@ -28,7 +28,7 @@ mod slowest;
 
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::thread;
+use std::{env, thread};
 
 use conformance::tier::Tier;
 use conformance::toolchain::CANNOT_RUN;
@@ -226,7 +226,7 @@ impl TestRun<'_> {
                 threads.spawn(|| phases.run("Rust tests", Normal, run));
             }
             if self.options.scope == TestScope::Everything {
-                self.run_once("clippy", Low, |phase| phase.show("cargo", CLIPPY));
+                self.run_once("clippy", Low, |phase| phase.show("cargo", clippy()));
                 let xtask = target().join("debug").join("xtask");
                 self.run_once("other lints", Low, |phase| phase.show(xtask, &["lint"]));
             }
@@ -291,6 +291,17 @@ impl TestRun<'_> {
             rust.failed.len()
         );
         failed.is_empty().then_some(()).ok_or_else(String::new)
+    }
+}
+
+/// The cargo command that lints the Rust code. In `.ci/run`, clippy is the compiler, so it only builds the programs
+/// that no test has needed.
+fn clippy() -> &'static [&'static str] {
+    match env::var_os("RUSTC_WORKSPACE_WRAPPER") {
+        Some(wrapper) if wrapper == "clippy-driver" => {
+            &["build", "--quiet", "--workspace", "--bins", "--examples"]
+        }
+        _ => CLIPPY,
     }
 }
 
