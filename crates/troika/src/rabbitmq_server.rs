@@ -113,7 +113,10 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
     if options.detached {
         return start_detached(&node, &config);
     }
-    write_pid_file(&node, &config)?;
+    // Otherwise this start fails, and the file may be that of the server that runs.
+    if config.standby || !config::is_in_use(&config.data_dir.0) {
+        write_pid_file(&node, &config)?;
+    }
     if config.image.is_some() {
         // The log goes to standard error. A script that ends with `tail -f` needs the file to stay alive.
         let mut file = fs::OpenOptions::new();
@@ -123,8 +126,8 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
             .open(log_file(&node, &config));
     }
     serve::serve_configured(&config)?;
-    // After a failed start, the file may be that of a server that runs.
-    let is_kept = variable("RABBITMQ_KEEP_PID_FILE_ON_EXIT").is_some();
+    let keeps = env::var("RABBITMQ_KEEP_PID_FILE_ON_EXIT").unwrap_or_default();
+    let is_kept = ["1", "yes", "true"].contains(&&*keeps.trim().to_ascii_lowercase());
     if let Some(file) = variable("RABBITMQ_PID_FILE").filter(|_| !is_kept) {
         // The next start replaces one that stays.
         let _ = fs::remove_file(file);

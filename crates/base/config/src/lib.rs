@@ -87,7 +87,7 @@ pub use settings::{
     StorePassword, StreamConfig, networks,
     rocketmq::{NAME_SERVERS_MAX, WhiteAddress, is_host_and_port},
 };
-pub use shared_store::SharedStore;
+pub use shared_store::{SharedStore, is_in_use};
 pub use sources::ConfigSources;
 pub use timeline::TimelineConfig;
 pub use tls::{TlsCipher, TlsConfig, TlsVersion};

@@ -182,7 +182,8 @@ impl SharedStore {
     }
 }
 
-fn is_in_use(data_dir: &Path) -> bool {
+/// Whether a server runs on this data directory.
+pub fn is_in_use(data_dir: &Path) -> bool {
     let lock = File::open(data_dir.join("lock"));
     lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }

@@ -29,7 +29,7 @@ impl GuideMachine {
         fs::write(home.path().join("troika.toml"), "").unwrap();
         GuideMachine {
             home,
-            address: Ipv4Addr::new(127, 170 + 4 * (a % 16) + test, b, c),
+            address: Ipv4Addr::new(127, 170 + 5 * (a % 16) + test, b, c),
             nodes: Default::default(),
         }
     }
@@ -175,13 +175,29 @@ impl Drop for GuideMachine {
 }
 
 #[test]
+fn the_pid_file_names_the_server_for_as_long_as_it_runs() {
+    let mut machine = GuideMachine::new(4);
+    let file = machine.home.path().join("new/folder/pid");
+    let variables = [
+        ("RABBITMQ_PID_FILE", file.to_str().unwrap()),
+        ("RABBITMQ_KEEP_PID_FILE_ON_EXIT", "no"),
+    ];
+    machine.start(1, &variables);
+    let second = machine.server(1).envs(variables).output().unwrap();
+    assert!(!second.status.success());
+    let first = machine.nodes[1].as_ref().unwrap().id();
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("{first}\n"));
+    machine.ctl(1, &["stop"]);
+    machine.nodes[1].take().unwrap().wait().unwrap();
+    assert!(!file.exists());
+}
+
+#[test]
 fn nodes_join_through_any_member_and_leave_one_by_one() {
     let mut machine = GuideMachine::new(0);
     machine.start(1, &[]);
     machine.start(2, &[("RABBITMQ_ERLANG_COOKIE", &format!("{COOKIE}\n"))]);
-    let pid_file = machine.home.path().join("new/folder/pid");
-    machine.start(3, &[("RABBITMQ_PID_FILE", pid_file.to_str().unwrap())]);
-    assert!(pid_file.exists());
+    machine.start(3, &[]);
     machine.send(1, json!({"durable": true}));
     machine.ctl(1, &["set_disk_free_limit 12345678"]);
     let ports = |machine: &GuideMachine| {
