@@ -392,7 +392,7 @@ impl ForeignSettings {
             found.yield_to_own_addresses(own);
         }
         if has_user || logins::has_users(table) {
-            found.yield_to_own_users();
+            found.yield_to_own_users(self.is_in_image);
         }
         if let Some(own) = table.get("tls").and_then(Value::as_table) {
             found.yield_to_own_tls(own);
@@ -529,6 +529,7 @@ impl ServerConfig {
         if let Some(image) = &mut image {
             trust_sources.has_only_console_users =
                 image.add_console_users(&mut table, &mut foreign, named_user.is_some())?;
+            image.restrict_console_users(&mut table);
         }
         warnings.extend(foreign.apply_rocketmq(&mut table, launch, named_user.is_some())?);
         let image = image.map(|image| {

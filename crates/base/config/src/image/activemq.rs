@@ -99,10 +99,12 @@ pub(super) fn set_console_apart(found: &mut TranslatedSettings, names: &[String]
 }
 
 /// Gives a user of Jetty's realm the password that the variables have for its name, as ActiveMQ's images edit that
-/// file. Returns whether the user stays. `of_console` are the accounts that no client uses.
+/// file. Returns whether the user stays. `of_console` are the accounts that no client uses, and `all` the users of the
+/// files.
 pub(super) fn edit_realm_user(
     found: &mut TranslatedSettings,
     of_console: &[String],
+    all: &[Value],
     user: &mut Value,
 ) -> bool {
     let is_of_realm = |it: &&mut Table| {
@@ -128,7 +130,82 @@ pub(super) fn edit_realm_user(
     }
     user.remove("password_hash");
     user.extend(["password", "loopback_only"].map(|key| (key.to_owned(), account[key].clone())));
+    // The tags behind this one are those of the broker's user with the same name and password.
+    if let Some(Value::Array(tags)) = user.get_mut("tags")
+        && let Some(at) = tags
+            .iter()
+            .position(|it| it.as_str() == Some(HTTP_ONLY_TAG))
+    {
+        tags.truncate(at + 1);
+        let is_twin = |it: &&Value| {
+            ["name", "password"]
+                .iter()
+                .all(|key| it.get(key) == account.get(*key))
+        };
+        let twin = all
+            .iter()
+            .find(is_twin)
+            .and_then(|it| it.get("tags")?.as_array());
+        tags.extend(twin.into_iter().flatten().cloned());
+    }
     true
+}
+
+/// What the variables restrict of the web console. Jetty's files may restrict it, too, and each holds for the users of
+/// both.
+#[derive(Default)]
+pub(super) struct ConsoleRestrictions {
+    /// The accounts of the variables that no client uses.
+    accounts: Vec<String>,
+    /// Not empty if the console is closed.
+    local_users: Vec<Value>,
+}
+
+impl ConsoleRestrictions {
+    pub fn of(found: &TranslatedSettings) -> ConsoleRestrictions {
+        let local_users = found.get(LOCAL_USERS).and_then(Value::as_array);
+        ConsoleRestrictions {
+            accounts: found.console_users.clone(),
+            local_users: local_users.cloned().unwrap_or_default(),
+        }
+    }
+
+    /// Must follow the variables and the files.
+    pub fn apply(&self, table: &mut Table) {
+        let has_networks = crate::keys::is_set(table, "http.activemq_networks");
+        let (tag, mut local_users) = (Value::from(CONSOLE_TAG), self.local_users.clone());
+        let users = table.get_mut("users").and_then(Value::as_array_mut);
+        for user in users.into_iter().flatten() {
+            let name = user
+                .get("name")
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned();
+            let Some(Value::Array(tags)) = user.get_mut("tags") else {
+                continue;
+            };
+            let is_account = self
+                .accounts
+                .iter()
+                .any(|it| it == name.trim_end_matches(CONSOLE_SUFFIX));
+            let is_of_broker = tags.contains(&ACTIVEMQ_ONLY_TAG.into());
+            if tags.contains(&tag) {
+                local_users.push(name.into());
+            } else if has_networks && is_account && !is_of_broker {
+                tags.push(tag.clone());
+            }
+        }
+        let listed = table
+            .get_mut("access")
+            .and_then(|it| it.get_mut("loopback_users"));
+        if let Some(Value::Array(listed)) = listed.filter(|_| !self.local_users.is_empty()) {
+            for name in local_users {
+                if !listed.contains(&name) {
+                    listed.push(name);
+                }
+            }
+        }
+    }
 }
 
 /// The file that a container has mounted. Paths are below `root`.

@@ -75,6 +75,7 @@ pub(crate) struct ContainerImage {
     console_with_admin: Option<TranslatedSettings>,
     /// The files of ActiveMQ's web console, if there is no `activemq.xml`.
     console_files: Option<TranslatedSettings>,
+    console_restrictions: activemq::ConsoleRestrictions,
     /// Troika's own settings have users.
     has_users: bool,
     /// Troika's own settings give these a port.
@@ -112,6 +113,7 @@ impl ContainerImage {
             console: None,
             console_with_admin: None,
             console_files: None,
+            console_restrictions: Default::default(),
             has_users: crate::logins::has_users(table),
             named_ports: ListenerName::named_in(table),
             bound_ports: Vec::from_iter(hosts.into_iter().flat_map(Table::keys).cloned()),
@@ -147,6 +149,7 @@ impl ContainerImage {
         let mut files = self.console_files.iter();
         let has_realm = files.any(|it| it.get("access.default_users").is_some());
         let found = activemq::translate(environment, has_file || has_realm);
+        self.console_restrictions = activemq::ConsoleRestrictions::of(&found);
         if found.get(activemq::LOGIN_KEY).is_some() {
             return foreign.apply(found, table);
         }
@@ -166,7 +169,7 @@ impl ContainerImage {
         let is_open = !table.contains_key("users") && !is_set(table, "access.default_users");
         if let Some(mut found) = self.console_files.take() {
             if has_user || self.has_users {
-                found.yield_to_own_users();
+                found.yield_to_own_users(true);
             }
             foreign.apply(found, table)?;
         }
@@ -181,13 +184,21 @@ impl ContainerImage {
         };
         let of_console = std::mem::take(&mut found.console_users);
         if let Some(Value::Array(users)) = table.get_mut("users").filter(|_| !self.has_users) {
-            users.retain_mut(|user| activemq::edit_realm_user(&mut found, &of_console, user));
+            let all = users.clone();
+            users.retain_mut(|user| activemq::edit_realm_user(&mut found, &of_console, &all, user));
         }
         if foreign.activemq_file.is_some() && is_set(table, activemq::LOGIN_KEY) {
             activemq::set_console_apart(&mut found, &of_console);
         }
         foreign.apply(found, table)?;
         Ok(is_open && !has_user)
+    }
+
+    /// It must follow [`ContainerImage::add_console_users`].
+    pub fn restrict_console_users(&self, table: &mut Table) {
+        if !self.has_users {
+            self.console_restrictions.apply(table);
+        }
     }
 
     /// With a file of ActiveMQ or RocketMQ, opens the ports that the original has and the file gives no address, and

@@ -506,6 +506,70 @@ fn the_password_of_a_variable_replaces_that_of_the_realm() {
     assert_eq!(of_realm.unwrap().password, expected);
 }
 
+/// A container with the realm `admin: admin`, and a plugin whose `admin` has this password.
+fn secured_container(password: &str) -> (TestContainer, String) {
+    let container = TestContainer::new();
+    let xml = format!(
+        "<beans><broker><plugins><simpleAuthenticationPlugin><users>\
+         <authenticationUser username='admin' password='{password}' groups='admins'/>\
+         </users></simpleAuthenticationPlugin></plugins></broker><import resource='jetty.xml'/></beans>"
+    );
+    container.write("conf/activemq.xml", &xml);
+    container.write("conf/jetty-realm.properties", "admin: admin, admin");
+    let text = format!("ACTIVEMQ_CONF={}", container.path("conf").display());
+    (container, text)
+}
+
+fn has_tag(config: &ServerConfig, name: &str, tag: &str) -> bool {
+    let user = config.users.iter().find(|it| it.name == name).unwrap();
+    user.tags.iter().any(|it| it == tag)
+}
+
+#[test]
+fn the_new_password_of_the_realm_decides_on_the_rights_of_the_brokers_user() {
+    for (of_broker, has_rights) in [("admin", false), ("strong", true)] {
+        let (container, text) = secured_container(of_broker);
+        let config = load(&container, &format!("{text} ACTIVEMQ_WEB_PASSWORD=strong")).unwrap();
+        assert_eq!(
+            has_tag(&config, "admin@console", "activemq-only"),
+            has_rights
+        );
+    }
+}
+
+#[test]
+fn a_variable_for_clients_does_not_open_the_console_to_the_brokers_users() {
+    let (container, text) = secured_container("secret");
+    let text = format!("{text} ACTIVEMQ_CONNECTION_USER=app ACTIVEMQ_CONNECTION_PASSWORD=x");
+    assert!(!load(&container, &text).unwrap().http.activemq_only_users);
+}
+
+#[test]
+fn the_restrictions_of_the_console_hold_for_the_users_of_files_and_variables() {
+    let container = TestContainer::new();
+    let text = format!("ACTIVEMQ_CONF={}", container.path("conf").display());
+    container.write("conf/jetty-realm.properties", "ops: sesame, admin");
+    for (is_closed, is_local) in [("true", true), ("false", false)] {
+        let config = load(
+            &container,
+            &format!("{text} ACTIVEMQ_DISALLOW_WEBCONSOLE={is_closed}"),
+        );
+        assert_eq!(
+            config
+                .unwrap()
+                .access
+                .loopback_users
+                .contains(&"ops".into()),
+            is_local
+        );
+    }
+    container.write("conf/jetty-realm.properties", "admin: admin, admin");
+    let xml = "<beans><bean class='org.eclipse.jetty.server.handler.InetAccessHandler'/></beans>";
+    container.write("conf/jetty.xml", xml);
+    let config = load(&container, &format!("{text} ACTIVEMQ_WEB_PASSWORD=strong")).unwrap();
+    assert!(has_tag(&config, "admin", "console"));
+}
+
 #[test]
 fn a_local_address_list_without_activemq_xml_keeps_other_machines_out() {
     let container = TestContainer::new();

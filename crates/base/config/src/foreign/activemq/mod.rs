@@ -218,7 +218,7 @@ impl TranslatedSettings {
     }
 
     /// The users of the web console must not be further ways into a server that has users of its own.
-    pub(crate) fn yield_to_own_users(&mut self) {
+    pub(crate) fn yield_to_own_users(&mut self, is_in_image: bool) {
         let is_of_console = |user: &toml::Table| {
             user["tags"].get(0).and_then(toml::Value::as_str) == Some(CONSOLE_TAG)
         };
@@ -230,8 +230,11 @@ impl TranslatedSettings {
         if self.get(console_users::BROKER_USERS).is_some() {
             self.close_console_port("Troika's own [[users]] replace the console's");
         }
-        let keys = ["access.loopback_users", console_users::BROKER_USERS];
-        self.settings.retain(|(key, ..)| !keys.contains(key));
+        self.settings
+            .retain(|(key, ..)| *key != "access.loopback_users");
+        // The image opens that port again, so there they stay out.
+        self.settings
+            .retain(|(key, ..)| is_in_image || *key != console_users::BROKER_USERS);
         for key in self
             .keys
             .iter_mut()
