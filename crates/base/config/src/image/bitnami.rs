@@ -160,9 +160,20 @@ pub(super) fn rename(
         }
     }
     // Bitnami's image restricts its user in the file that it writes if there is none.
-    let is_unset = |name| value(environment, name).is_none();
-    if has_password && is_unset(WEB_ACCESS) && is_unset("RABBITMQ_CONFIG_FILE") {
-        environment.push((BITNAMI_ACCESS.into(), "false".into()));
+    if has_password && value(environment, "RABBITMQ_CONFIG_FILE").is_none() {
+        let access = value(environment, WEB_ACCESS).map(str::to_ascii_lowercase);
+        match access.as_deref() {
+            None => environment.push((BITNAMI_ACCESS.into(), "false".into())),
+            Some("yes" | "true" | "1") => {
+                environment.retain(|(known, _)| known != WEB_ACCESS);
+                found.keys.push(TranslatedKey {
+                    place: "environment".into(),
+                    key: WEB_ACCESS.into(),
+                    outcome: KeyOutcome::Taken("no entry in access.loopback_users".into()),
+                });
+            }
+            Some(_) => {}
+        }
     }
     take_cluster(environment, &mut found);
     found

@@ -758,6 +758,8 @@ fn bitnamis_user_is_local_unless_the_variable_or_a_file_decides() {
         );
         let is_advised = format!("{:?}", config.foreign).contains("ALLOW_WEB_ACCESS=true");
         assert_eq!(is_advised, is_local, "{text}");
+        let mut lines = config.foreign.keys.iter().map(ToString::to_string);
+        assert!(!lines.any(|it| it.contains("ACCESS is without effect")));
     }
 }
 
