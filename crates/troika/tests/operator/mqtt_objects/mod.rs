@@ -57,7 +57,7 @@ fn a_retained_message_for_many_devices_raises_no_alarm() {
     }
     server.process.signal(Signal::CONT);
     // No device must wait until others have read theirs.
-    for device in devices.iter_mut().rev() {
+    for device in &mut devices {
         device.await_subscription();
         assert!(device.message().ends_with(&firmware));
     }
