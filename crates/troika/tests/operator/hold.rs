@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::bridges::{metrics, once, shovel};
 use crate::control::{done, json as shown, warnings};
+use crate::holding_consumer::listener;
 use crate::member_backup::{self, BackedUpMember, start_all};
 use crate::mqtt_objects::WITH_MQTT;
 use crate::mqtt_objects::device::MqttDevice;
@@ -153,7 +154,7 @@ fn old_messages_are_counted_and_stay_readable_until_the_release() {
     for place in ["queue://short", "queue://log", "Shop"].repeat(3) {
         done(dir, &format!("send {place} --body old"));
     }
-    let device = MqttDevice::with_will(dir, "sensor", "gone");
+    let device = MqttDevice::with_will(listener(dir, "mqtt"), "sensor", "gone");
     let_timers_run(dir);
     done(dir, "backup monday");
     drop((server, device));

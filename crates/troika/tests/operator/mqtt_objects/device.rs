@@ -1,7 +1,7 @@
 //! A blocking MQTT client with a session that never expires.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 
 use mqtt::{
@@ -27,11 +27,11 @@ impl MqttDevice {
             password: Some(b"guest"),
             ..MqttConnect::new(MqttVersion::V311, client_id)
         };
-        MqttDevice::open(dir, &connect)
+        MqttDevice::open(listener(dir, "mqtt"), &connect)
     }
 
     /// A client without a persistent session, whose will says "offline" on this topic.
-    pub fn with_will(dir: &Path, client_id: &str, topic: &str) -> MqttDevice {
+    pub fn with_will(address: SocketAddr, client_id: &str, topic: &str) -> MqttDevice {
         let will = mqtt::MqttWill {
             topic,
             payload: b"offline",
@@ -46,12 +46,12 @@ impl MqttDevice {
             password: Some(b"guest"),
             ..MqttConnect::new(MqttVersion::V311, client_id)
         };
-        MqttDevice::open(dir, &connect)
+        MqttDevice::open(address, &connect)
     }
 
-    fn open(dir: &Path, connect: &MqttConnect<'_>) -> MqttDevice {
+    fn open(address: SocketAddr, connect: &MqttConnect<'_>) -> MqttDevice {
         let mut device = MqttDevice {
-            stream: dial(listener(dir, "mqtt")),
+            stream: dial(address),
             client: MqttClient::connect(connect),
             has_session: false,
         };
@@ -115,7 +115,7 @@ pub fn merges_subscription_ids(dir: &Path) -> bool {
         password: Some(b"sesame"),
         ..MqttConnect::new(MqttVersion::V5, "overlapping")
     };
-    let mut device = MqttDevice::open(dir, &connect);
+    let mut device = MqttDevice::open(listener(dir, "mqtt"), &connect);
     for (id, filter) in [(1, "overlap/#"), (2, "overlap/+")] {
         let (filters, mut buffer) = (
             [(filter, MqttSubscriptionOptions::new(Qos::AtMostOnce))],

@@ -37,7 +37,8 @@ fn column(rows: &Value, name: &str) -> Value {
 fn a_retained_message_for_many_devices_raises_no_alarm() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let settings = format!("limits.memory_bytes = 100_000_000\n{WITH_MQTT}");
+    // Less than a copy for each device, and more than a debug build needs with the pages of its program.
+    let settings = format!("limits.memory_bytes = 140_000_000\n{WITH_MQTT}");
     fs::write(dir.join("troika.toml"), settings).unwrap();
     let (server, _) = start(dir);
     let firmware = "x".repeat(1 << 20);
@@ -48,7 +49,8 @@ fn a_retained_message_for_many_devices_raises_no_alarm() {
     let sent = send.current_dir(dir).output().unwrap();
     assert!(sent.status.success(), "{sent:?}");
 
-    let devices = (0..150).map(|it| MqttDevice::with_will(dir, &format!("d{it}"), "gone"));
+    let address = listener(dir, "mqtt");
+    let devices = (0..150).map(|it| MqttDevice::with_will(address, &format!("d{it}"), "gone"));
     let mut devices = Vec::from_iter(devices);
     // So they subscribe together on any machine.
     server.process.signal(Signal::STOP);
