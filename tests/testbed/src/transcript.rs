@@ -18,7 +18,7 @@ use std::{env, fs};
 
 use broker::id::SessionId;
 use broker::topology::{
-    NamespaceSpec, PermissionSpec, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
+    NamespaceSpec, Overflow, PermissionSpec, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
     QueueType, TopicPermissionSpec, TopologyChange, UserSpec,
 };
 use front_amqp::{AmqpFrontend, AmqpSettings};
@@ -301,6 +301,7 @@ fn policy_change(words: &mut TranscriptWords<'_>) -> TopologyChange {
         },
         options: PolicyOptions {
             messages_max: Some(limit),
+            overflow: (words.has("reject-publish-dlx")).then_some(Overflow::RefuseAndDeadLetter),
             ..PolicyOptions::default()
         },
         arguments: shown.as_bytes().into(),

@@ -32,6 +32,8 @@ impl MessageCopies {
     pub const COUNT_MAX: usize = 256;
     /// What a further destination counts.
     pub const DESTINATION_BYTES: usize = size_of::<Destination>();
+    /// What each quorum queue of a message with a delivery time counts. The log gets a fact with its new totals.
+    pub const DUE_QUEUE_BYTES: usize = 256;
     /// What the envelope of a copy counts: an address, a key and some numbers.
     const ENVELOPE_BYTES: usize = 600;
 

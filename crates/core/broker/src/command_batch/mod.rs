@@ -405,7 +405,9 @@ impl CommandBatch {
         native: &[&[u8]],
     ) -> bool {
         let count = holds.len() - usize::from(publish.destinations.is_empty());
-        let bytes = MessageCopies::of_message(count, publish.envelope, native);
+        let due_queues = |hold| publish.envelope.held(hold).due_queue_names().count();
+        let bytes = MessageCopies::of_message(count, publish.envelope, native)
+            + holds.iter().map(due_queues).sum::<usize>() * MessageCopies::DUE_QUEUE_BYTES;
         let fits = self.count_copies(session, bytes);
         if !fits && self.transaction_start.is_none() {
             let token = publish.token;

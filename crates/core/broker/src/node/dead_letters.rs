@@ -10,7 +10,6 @@ use super::Node;
 use super::routing::RepublishTargets;
 use super::undelivered::Obstacle;
 use crate::command_batch::Destination;
-use crate::dispatch::MessageTotals;
 use crate::drops::DropReason;
 use crate::event::Records;
 use crate::id::{Durability, MessageRef, Millis, NamespaceId, QueueId};
@@ -238,8 +237,7 @@ impl Node {
             let Destination::Queue(queue) = *destination else {
                 return false;
             };
-            self.dead_letter_of_refused(queue).is_none()
-                && self.refuses(queue, MessageTotals::default(), body_size)
+            self.dead_letter_of_refused(queue).is_none() && self.refuses(queue, body_size)
         };
         targets.holds.is_empty()
             && !targets.found.is_duplicate()
@@ -279,7 +277,7 @@ impl Node {
         let body_size = envelope.body.end - envelope.body.start;
         for destination in destinations {
             if let Destination::Queue(queue) = *destination
-                && self.refuses(queue, MessageTotals::default(), body_size)
+                && self.refuses(queue, body_size)
             {
                 let spec = self.visible.queue_by_id(queue).map(|queue| &queue.spec);
                 let bytes_max = spec.and_then(|spec| spec.effective_options().body_bytes_max);

@@ -99,13 +99,16 @@ impl Node {
     }
 
     fn recount(
-        &self,
+        &mut self,
         envelope: &Envelope<'_>,
         stored: Index,
         step: i64,
     ) -> Vec<QueueBookmarkChange> {
         if envelope.due_queues.is_none() {
             return Vec::new();
+        }
+        if step > 0 {
+            self.decided_bookmarks.last_delayed = Some(stored);
         }
         let body_size = i64::from(envelope.body.end - envelope.body.start);
         let change = |queue| {

@@ -79,23 +79,36 @@ impl Node {
         self.planned.has_restore_marks() && self.check_open(queue).is_err()
     }
 
-    /// Whether a queue is too full for a message behind some `earlier` ones, and those that wait outside of it.
-    pub(super) fn refuses(
+    /// Whether a queue is too full for a message that the broker has already, behind those that wait for room.
+    pub(super) fn refuses(&mut self, queue: QueueId, body_size: u32) -> bool {
+        self.refuses_behind(queue, Default::default(), body_size)
+    }
+
+    /// Whether a queue is too full for a client's message, which must also leave room for the delayed ones. `earlier`
+    /// are the ready and the delayed messages of its transaction.
+    fn refuses_new(
         &mut self,
         queue: QueueId,
-        earlier: MessageTotals,
+        earlier: (MessageTotals, MessageTotals),
+        body_size: u32,
+    ) -> bool {
+        let delayed = match self.shard(queue).dispatch.may_refuse_in(queue) {
+            true => earlier.1.plus(self.delayed_for(queue)),
+            false => earlier.1,
+        };
+        self.refuses_behind(queue, (earlier.0, delayed), body_size)
+    }
+
+    fn refuses_behind(
+        &mut self,
+        queue: QueueId,
+        (ready, delayed): (MessageTotals, MessageTotals),
         body_size: u32,
     ) -> bool {
         if self.is_closed(queue) {
             return true;
         }
-        if !self.shard(queue).dispatch.may_refuse_in(queue) {
-            return false;
-        }
-        let earlier = (
-            earlier.plus(self.waiting_for(queue)),
-            self.delayed_for(queue),
-        );
+        let earlier = (ready.plus(self.waiting_for(queue)), delayed);
         let shard = self.shard(queue);
         let state = &shard.state;
         shard.dispatch.refuses(queue, earlier, body_size, state)
@@ -155,7 +168,11 @@ impl Node {
     ) -> Admission {
         let copy = copies[ShardId::LOG].expect("a delayed message is logged");
         let body_size = context.writes[ShardId::LOG].head(copy).summary.body_size;
-        let is_full = |queue: &QueueId| self.refuses(*queue, MessageTotals::default(), body_size);
+        // A queue that dead-letters what it refuses decides when the message is due.
+        let is_full = |queue: &QueueId| {
+            self.dead_letter_of_refused(*queue).is_none()
+                && self.refuses_new(*queue, Default::default(), body_size)
+        };
         let (full, kept): (Vec<_>, Vec<_>) = queues.into_iter().partition(is_full);
         let Some(first) = full.first() else {
             return Admission::Complete;
@@ -235,7 +252,7 @@ impl Node {
             for destination in head.destinations.as_slice() {
                 match *destination {
                     Destination::Queue(queue) => {
-                        if self.refuses(queue, MessageTotals::default(), body_size) {
+                        if self.refuses_new(queue, Default::default(), body_size) {
                             full.push(queue);
                         }
                     }
@@ -296,7 +313,7 @@ impl Node {
         rest: impl Iterator<Item = &'c Command>,
         context: &mut BatchContext<'_>,
     ) -> Option<Refusal> {
-        let mut earlier: BTreeMap<QueueId, MessageTotals> = BTreeMap::new();
+        let mut earlier: BTreeMap<QueueId, (MessageTotals, MessageTotals)> = BTreeMap::new();
         let mut settled = BTreeSet::new();
         for command in rest {
             let (copies, extras) = match command {
@@ -329,6 +346,7 @@ impl Node {
                 }
                 let logged = (shard == ShardId::LOG).then_some(copy);
                 let due = self.refusable_queues(logged, context).into_iter();
+                let is_delayed = due.len() > 0;
                 let head = context.writes[shard].head(copy);
                 let body_size = head.summary.body_size;
                 let destinations = head.destinations.as_slice().iter().copied();
@@ -342,9 +360,12 @@ impl Node {
                     }
                     let earlier = earlier.entry(queue).or_default();
                     if is_restored && self.is_closed(queue)
-                        || !self.refuses(queue, *earlier, body_size)
+                        || !self.refuses_new(queue, *earlier, body_size)
                     {
-                        earlier.add(body_size);
+                        match is_delayed {
+                            true => earlier.1.add(body_size),
+                            false => earlier.0.add(body_size),
+                        }
                         has_effect = true;
                     } else if optional.binary_search(&queue).is_ok() {
                         skipped = skipped.or(Some(queue));
@@ -435,7 +456,7 @@ impl Node {
             let Destination::Queue(queue) = *destination else {
                 return true;
             };
-            if !self.refuses(queue, MessageTotals::default(), body_size) {
+            if !self.refuses(queue, body_size) {
                 let shard = self.shard(queue);
                 let (index, state) = (shard.upcoming(), &shard.state);
                 shard.dispatch.expect(queue, body_size, index, state);

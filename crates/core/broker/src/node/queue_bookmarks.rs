@@ -25,7 +25,11 @@ use crate::streams::StreamTracking;
 
 /// The queues with changes that are not applied.
 #[derive(Default)]
-pub(super) struct DecidedBookmarks(IdMap<QueueId, UnappliedBookmarks>);
+pub(super) struct DecidedBookmarks {
+    queues: IdMap<QueueId, UnappliedBookmarks>,
+    /// The newest log entry with a message that has a delivery time, also for a queue whose deletion is decided.
+    pub last_delayed: Option<Index>,
+}
 
 #[derive(Default)]
 struct UnappliedBookmarks {
@@ -35,15 +39,11 @@ struct UnappliedBookmarks {
 }
 
 impl DecidedBookmarks {
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub fn applied(&mut self, change: &QueueBookmarkChange) {
-        if let Some(own) = self.0.get_mut(&change.queue) {
+        if let Some(own) = self.queues.get_mut(&change.queue) {
             (change.values.iter()).for_each(|(name, _)| own.values.applied(name));
             if own.values.is_empty() {
-                self.0.remove(&change.queue);
+                self.queues.remove(&change.queue);
             }
         }
     }
@@ -64,7 +64,7 @@ impl Node {
     }
 
     pub(super) fn decided_bookmark(&self, queue: QueueId, name: &str) -> Option<u64> {
-        let own = self.decided_bookmarks.0.get(&queue);
+        let own = self.decided_bookmarks.queues.get(&queue);
         match own.and_then(|own| own.values.value(name)) {
             Some(value) => value.copied(),
             None => self.bookmark_table().value(queue, name),
@@ -73,7 +73,7 @@ impl Node {
 
     /// The names of a queue and their bytes, before and after a change.
     fn bookmark_usage(&self, change: &QueueBookmarkChange) -> [(usize, usize); 2] {
-        let own = self.decided_bookmarks.0.get(&change.queue);
+        let own = self.decided_bookmarks.queues.get(&change.queue);
         let before = own.map_or(self.bookmark_table().usage_of(change.queue), |it| it.usage);
         let values = change.values.iter().map(|(name, value)| (&**name, value));
         let (mut names, mut bytes) = before;
@@ -133,7 +133,11 @@ impl Node {
     /// The caller must log the fact before any later one.
     pub(super) fn decide_bookmarks(&mut self, change: QueueBookmarkChange) -> Fact {
         let [_, usage] = self.bookmark_usage(&change);
-        let own = self.decided_bookmarks.0.entry(change.queue).or_default();
+        let own = self
+            .decided_bookmarks
+            .queues
+            .entry(change.queue)
+            .or_default();
         own.usage = usage;
         for (name, value) in &change.values {
             own.values.decided(Arc::clone(name), *value);
@@ -219,7 +223,11 @@ impl Node {
     }
 
     fn list_bookmarks(&self, queue: QueueId, after: Option<&Arc<str>>) -> Vec<(Arc<str>, u64)> {
-        let unapplied = self.decided_bookmarks.0.get(&queue).map(|own| &own.values);
+        let unapplied = self
+            .decided_bookmarks
+            .queues
+            .get(&queue)
+            .map(|own| &own.values);
         let applied = self.queue_bookmarks(queue, after.map(|name| &**name));
         let applied =
             applied.filter(|(name, _)| unapplied.is_none_or(|it| it.value(*name).is_none()));

@@ -60,11 +60,13 @@ impl Node {
             plan.facts.extend(facts);
             inherited = Some((heir, cursors));
         }
-        // Delayed messages can be meant for an earlier queue of the same name. One that is not applied has a bookmark.
+        // Delayed messages can be meant for an earlier queue of the same name.
+        let applied = self.shards[ShardId::LOG].state.applied();
         let mut successors = Vec::new();
         for fact in &plan.facts {
             if let TopologyFact::QueueSet { id, .. } = fact
-                && (self.delayed_messages() > 0 || !self.decided_bookmarks.is_empty())
+                && (self.delayed_messages() > 0
+                    || self.decided_bookmarks.last_delayed > Some(applied))
                 && self.planned.queue_by_id(*id).is_none()
             {
                 successors.push(*id);

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Node;
-use crate::dispatch::{MessageTotals, Removal, RemovalReason};
+use crate::dispatch::{Removal, RemovalReason};
 use crate::id::{MessageRef, Millis, Position, QueueId};
 
 /// Between two checks of the obstacles.
@@ -216,9 +216,7 @@ impl Node {
             let has_room = match *obstacle {
                 Obstacle::Topology => false,
                 Obstacle::Alarm => !self.is_short_of_room(),
-                Obstacle::Full(target) => {
-                    !self.refuses(target, MessageTotals::default(), letter.body_size)
-                }
+                Obstacle::Full(target) => !self.refuses(target, letter.body_size),
             };
             let removals = match has_room {
                 true => waiting.take(first, count),

@@ -162,8 +162,7 @@ impl Node {
     /// A queue that dead-letters what it refuses does so with delayed messages, too.
     fn must_await_room(&mut self, queue: QueueId, body_size: u32) -> bool {
         self.waiting_for(queue).messages > 0
-            || self.refuses(queue, MessageTotals::default(), body_size)
-                && self.dead_letter_of_refused(queue).is_none()
+            || self.refuses(queue, body_size) && self.dead_letter_of_refused(queue).is_none()
     }
 
     /// Moves waiting messages into the queues that have room.
