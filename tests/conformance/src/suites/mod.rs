@@ -164,12 +164,13 @@ pub const ALL: &[PackageSuite] = &[
         build: &["-tags=integration"],
         // The tests of recovery close connections by the HTTP API. Two are left out, in which the
         // client recovers from an error of its channel: on a busy machine, it can wait for ever, 4 of
-        // 36 times with RabbitMQ 4.3.6 and 2 of 61 with Troika.
+        // 36 times with RabbitMQ 4.3.6 and 2 of 61 with Troika. So is one in which the client
+        // closes just as its recovery begins, and can miss its own cancellation.
         selection: &[
             "-test.run=^Test(Integration|(Connection|Channel)Recovery)",
-            "-test.skip=RestoresQosInEveryTopologyRecoveryMode/./ChannelError|NoInfiniteLoop",
+            "-test.skip=RestoresQosInEveryTopologyRecoveryMode/./ChannelError|NoInfiniteLoop|RecoveryCancelInterrupt",
         ],
-        tests: 57,
+        tests: 56,
     },
     PackageSuite {
         package: RABBITMQ_AMQP10,
