@@ -278,8 +278,8 @@ fn count_excess(
             let bytes = sizes.map_or(0, |sizes| {
                 sizes.body_bytes.saturating_sub(sizes.unsettled_bytes)
             });
-            // Delayed messages that wait for room enter at once. They count like the average ready one.
-            let waiting = status.awaiting_room;
+            // Delayed messages may all enter before a consumer takes one. They count like the average ready one.
+            let waiting = status.awaiting_room + status.delayed;
             let bytes = bytes + bytes.checked_div(status.ready).unwrap_or(0) * waiting;
             let messages = excess_of(options, status.ready + waiting, bytes);
             excess.messages += messages;

@@ -608,10 +608,15 @@ fn a_quorum_queue_is_not_empty_while_a_message_waits_for_its_delivery_time() {
         let sent = call(api, GUEST, "POST", path, &message.to_string());
         assert_eq!(sent.json()["routed"], true, "{}", sent.body);
     }
-    assert_eq!(
-        call(api, GUEST, "DELETE", "/exchanges/%2F/x", "").status,
-        204
-    );
+    let queues = json!([{"vhost": "/", "name": "q", "arguments": {"x-queue-type": "quorum"}}]);
+    let limit = json!({"vhost": "/", "name": "p", "pattern": "q", "definition": {"max-length": 1}});
+    let file = json!({"queues": queues, "policies": [limit]});
+    std::fs::write(dir.join("all.json"), file.to_string()).unwrap();
+    fails(dir, "definitions apply all.json", 1);
+    let file = json!({"vhosts": [{"name": "/"}], "queues": queues});
+    std::fs::write(dir.join("all.json"), file.to_string()).unwrap();
+    done(dir, "definitions apply all.json --prune");
+    assert_eq!(call(api, GUEST, "GET", "/exchanges/%2F/x", "").status, 404);
     let delayed =
         || call(api, GUEST, "GET", "/queues/%2F/q", "").json()["messages_delayed"].clone();
     assert_eq!((ready(dir, "q"), delayed()), (json!(0), json!(2)));

@@ -72,6 +72,8 @@ pub(crate) struct DelayedBrowser {
     listed_from: Option<DelayedPlace>,
     listed: VecDeque<DelayedMessage>,
     read: IntoIter<(DelayedMessage, Vec<u8>)>,
+    /// Also return the messages whose queues were all purged or deleted.
+    pub lists_purged: bool,
 }
 
 impl DelayedBrowser {
@@ -90,6 +92,7 @@ impl DelayedBrowser {
             listed_from: None,
             listed: VecDeque::new(),
             read: Vec::new().into_iter(),
+            lists_purged: false,
         };
         browser.list()?;
         Ok(browser)
@@ -182,7 +185,7 @@ impl DelayedBrowser {
         }
         let is_routed =
             |record: &[u8]| Record::decode(record).is_ok_and(|it| it.envelope.due_queues.is_some());
-        if read.iter().any(|(_, record)| is_routed(record)) {
+        if !self.lists_purged && read.iter().any(|(_, record)| is_routed(record)) {
             read = self.handle.ask(move |view| {
                 let node = view.event_loop.engine.node();
                 read.retain(|(one, record)| {

@@ -39,6 +39,8 @@ pub(super) struct Contents {
     pub dropped: BTreeMap<DefinedKey, u64>,
     /// Of the delayed messages.
     pub delayed: BTreeSet<Route>,
+    /// The exchanges that keep messages which are routed already, and so do not need them.
+    pub keeping: BTreeSet<(NamespaceId, String)>,
     /// Not all of them were read.
     pub is_partial: bool,
 }
@@ -92,18 +94,21 @@ impl Contents {
         draft: &Draft<'_>,
     ) -> Result<(), ControlError> {
         let (mut browser, end) = (DelayedBrowser::open(handle)?, Instant::now() + SEARCH_MAX);
+        browser.lists_purged = true;
         while !self.is_partial
             && let Some((delayed, record)) = browser.next()?
         {
-            // The queue counts a message that waits for room in it, or for its delivery time.
             if let Ok(Record { envelope, .. }) = Record::decode(&record)
-                && !delayed.awaits_room
-                && envelope.due_queues.is_none()
                 && draft.prunes(envelope.namespace)
             {
                 let (address, key) = (envelope.address.to_string(), envelope.key.to_string());
-                self.delayed
-                    .insert((envelope.namespace, address, Some(key)));
+                // The queue counts a message that waits for room in it, or for its delivery time.
+                if delayed.awaits_room || envelope.due_queues.is_some() {
+                    self.keeping.insert((envelope.namespace, address));
+                } else {
+                    self.delayed
+                        .insert((envelope.namespace, address, Some(key)));
+                }
             }
             self.is_partial = Instant::now() > end;
         }

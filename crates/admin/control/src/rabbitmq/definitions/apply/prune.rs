@@ -522,9 +522,27 @@ pub(super) fn hold(removals: &mut [Step], topology: &Topology, contents: &Conten
             _ if contents.is_partial && removes_route(step) => {
                 "the server has too many delayed messages to tell whether one needs it".to_owned()
             }
-            _ => continue,
+            _ => {
+                waive_emptiness(step, contents);
+                continue;
+            }
         };
         step.cancel(PlanAction::Hold, reason);
+    }
+}
+
+/// An exchange is not empty while it keeps a message for a delivery time, but that message outlasts it.
+fn waive_emptiness(step: &mut Step, contents: &Contents) {
+    if let Some(StepWork::Remove(namespace, change)) = &mut step.work
+        && step.key.category == "exchanges"
+        && contents
+            .keeping
+            .contains(&(*namespace, step.key.name.clone()))
+    {
+        *change = TopologyChange::DeleteAddress {
+            name: step.key.name.as_str().into(),
+            condition: UnusedCondition::NotRequired,
+        };
     }
 }
 
