@@ -105,12 +105,13 @@ fn change(node: &mut SimNode, change: TopologyChange) -> SimResult {
 }
 
 impl BridgeScenario {
+    /// Boxed, because unoptimized code keeps several copies of its two nodes on a test's stack.
     fn new(
         seed: u64,
         plans: &[FlowPlan],
         weather: Weather,
         planted: BridgeBug,
-    ) -> SimResult<BridgeScenario> {
+    ) -> SimResult<Box<BridgeScenario>> {
         let mut rng = Rng(seed ^ 0xb1 << 56);
         let first = match seed % 4 {
             3 => SimSetup::Cluster(ALL_DATA),
@@ -139,7 +140,7 @@ impl BridgeScenario {
                 TopologyChange::Component(ComponentChange::Set(shovel)),
             )?;
         }
-        Ok(BridgeScenario {
+        Ok(Box::new(BridgeScenario {
             brokers,
             wires: SimWires::new(planted == BridgeBug::AckOverGap),
             flows,
@@ -147,7 +148,7 @@ impl BridgeScenario {
             restarts: 0,
             rng,
             counters: SimCounters::default(),
-        })
+        }))
     }
 
     fn run(
