@@ -239,6 +239,8 @@ mod tests {
     fn the_mandatory_arguments_of_each_command_fill_its_path() {
         for (command, _, _, arguments) in CHANGES {
             let given = arguments.split(' ').filter(|word| !word.contains('='));
+            // It excludes a password.
+            let given = given.filter(|word| *word != "hashing_algorithm?");
             let given = given.map(|word| match word.trim_end_matches('?') {
                 name if IN_JSON.contains(&name) => format!("{name}=1"),
                 name => format!("{name}=queue"),
