@@ -40,7 +40,7 @@ type CostViolations = BTreeMap<String, String>;
 /// Work that the event loop does after each measured request, as it would with a fault.
 type PlantedCost = Option<fn(&mut server::mailbox::LoopView<'_>)>;
 
-/// Whether a test with so many seeds runs only a part of them, as in CI. It then also plays only a part of its scenes.
+/// Whether a test with so many seeds runs only a part of them. It then also plays only a part of its scenes.
 fn is_sample(seeds: u64) -> bool {
     support::seed_count(seeds as usize) < seeds as usize
 }
