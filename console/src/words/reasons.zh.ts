@@ -1013,6 +1013,7 @@ export const reasons: Record<string, string> = {
   'delete unused queue': '删除无人使用的队列',
   'move messages': '移动消息',
   'retry dead letters': '重新投递死信',
+  'send message again': '再次发送消息',
   'delete messages': '删除消息',
   'reset group': '重置消费者组',
   'set alarm limit': '设置告警阈值',

@@ -40,18 +40,25 @@ impl ConsentOption {
         vhost: &str,
         name: &str,
     ) -> Result<(), CommandFailure> {
-        self.require(server, || {
-            let shown = server.ask(&question::show_queue(vhost.to_owned(), name.to_owned()))?;
-            let row = shown.result.queue;
-            let waiting = row.delayed + row.waiting_dead_letters + row.waiting_for_room;
-            let messages = count(row.ready + row.unacknowledged + waiting, "message");
-            let consumers = count(row.consumers.into(), "consumer");
-            let queue = named("queue", name, vhost);
-            Ok(format!(
-                "{action} {queue}, which has {messages} and {consumers}?"
-            ))
-        })
+        self.require(server, || queue_question(server, action, vhost, name))
     }
+}
+
+pub(crate) fn queue_question(
+    server: &ServerOptions,
+    action: &str,
+    vhost: &str,
+    name: &str,
+) -> Result<String, CommandFailure> {
+    let shown = server.ask(&question::show_queue(vhost.to_owned(), name.to_owned()))?;
+    let row = shown.result.queue;
+    let waiting = row.delayed + row.waiting_dead_letters + row.waiting_for_room;
+    let messages = count(row.ready + row.unacknowledged + waiting, "message");
+    let consumers = count(row.consumers.into(), "consumer");
+    let queue = named("queue", name, vhost);
+    Ok(format!(
+        "{action} {queue}, which has {messages} and {consumers}?"
+    ))
 }
 
 /// A job in the background would be stopped by its question.

@@ -16,7 +16,7 @@ use terminal::table::{row, table};
 
 use super::ServerOptions;
 use super::consent::ConsentOption;
-use super::messages::{PeekOptions, SelectionOptions, at, delete, peek};
+use super::messages::{PeekOptions, SelectionOptions, at, delete_counted, peek};
 use super::output::{OutputFormat, WatchOption, argument, count, print_json, shown_text};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
@@ -108,16 +108,9 @@ pub fn dead_letters(verb: DeadLettersVerb, server: &ServerOptions) -> Result<(),
             selection,
             consent,
         } => {
-            let action = "Remove dead letters from";
-            // A topic of RocketMQ has no counts of a queue, and the server says what to do with it.
-            if queue.starts_with("%DLQ%") {
-                consent.require(server, || Ok(format!("{action} {}?", shown_text(&queue))))?;
-            } else {
-                consent.require_for_queue(server, action, &vhost, &queue)?;
-            }
             let mut messages = selection.messages(vhost, queue);
             messages.selection.dead_letters = true;
-            delete(messages, server)
+            delete_counted(messages, "dead letter", &consent, server)
         }
     }
 }

@@ -31,7 +31,7 @@ pub struct ExplainOptions {
     /// The routing key, or RocketMQ's tag
     #[arg(default_value = "")]
     key: String,
-    /// A header or property; numbers, true and false keep their type, other values are strings
+    /// A header or property; numbers, true and false keep their type, other values (also 1.10) are strings
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Value)>,
     /// The size of the body, for queues with a limit
@@ -56,7 +56,9 @@ pub struct ExplainOptions {
 pub fn header(text: &str) -> Result<(String, Value), String> {
     let (name, value) = text.split_once('=').ok_or("it must be NAME=VALUE")?;
     let typed = serde_json::from_str(value).ok();
-    let typed = typed.filter(|value: &Value| value.is_number() || value.is_boolean());
+    // `1.10` and `1e5` would arrive with other digits, and so would a number beyond 64 bits.
+    let is_exact = |it: &Value| serde_json::to_string(it).is_ok_and(|written| written == value);
+    let typed = typed.filter(|it: &Value| (it.is_number() || it.is_boolean()) && is_exact(it));
     Ok((name.to_owned(), typed.unwrap_or_else(|| value.into())))
 }
 

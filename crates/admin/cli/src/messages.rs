@@ -11,8 +11,8 @@ use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueP
 use terminal::say::{printable, say};
 
 use super::ServerOptions;
-use super::consent::ConsentOption;
-use super::output::{OutputFormat, WatchOption, count, shown, shown_body, shown_text};
+use super::consent::{ConsentOption, queue_question};
+use super::output::{OutputFormat, WatchOption, count, named, shown, shown_body, shown_text};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
@@ -90,6 +90,8 @@ impl SelectionOptions {
             dead_lettered_in: self.dead_lettered_in.clone(),
             since_ms: self.since,
             until_ms: self.until,
+            rows: None,
+            as_of: None,
         }
     }
 
@@ -178,20 +180,45 @@ pub fn purge(
     server: &ServerOptions,
 ) -> Result<(), CommandFailure> {
     let VhostOption { vhost } = place;
-    let is_whole = selection.selection() == MessageSelection::default();
-    let action = match is_whole {
-        true => "Purge",
-        false => "Remove the matching messages from",
-    };
-    consent.require_for_queue(server, action, &vhost, &name)?;
-    match is_whole {
-        true => server.change_messages("removed", ChangeRequest::PurgeQueue { vhost, name }),
-        false => delete(selection.messages(vhost, name), server),
+    let mut messages = selection.messages(vhost.clone(), name.clone());
+    if messages.selection != MessageSelection::default() {
+        return delete_counted(messages, "matching message", consent, server);
     }
+    let end =
+        || Ok::<_, CommandFailure>(server.ask(&question::count(messages.clone()))?.result.as_of);
+    let mut asked_at = None;
+    consent.require(server, || {
+        asked_at = Some(end()?);
+        queue_question(server, "Purge", &vhost, &name)
+    })?;
+    // A purge cannot leave out the messages that have arrived while the question was open.
+    if asked_at.is_some() && asked_at != Some(end()?) {
+        messages.selection.as_of = asked_at;
+        return delete(messages, server);
+    }
+    server.change_messages("removed", ChangeRequest::PurgeQueue { vhost, name })
 }
 
-/// Removes the selected messages. Fails if some of them stay.
-pub fn delete(messages: SelectedMessages, server: &ServerOptions) -> Result<(), CommandFailure> {
+/// Removes the selected messages. If a person is asked, only those go that the question has counted.
+pub fn delete_counted(
+    mut messages: SelectedMessages,
+    noun: &str,
+    consent: &ConsentOption,
+    server: &ServerOptions,
+) -> Result<(), CommandFailure> {
+    consent.require(server, || {
+        let counted = server.ask(&question::count(messages.clone()))?.result;
+        messages.selection.as_of = Some(counted.as_of);
+        let more = if counted.complete { "" } else { "at least " };
+        let queue = named("queue", &messages.queue, &messages.vhost);
+        let counted = count(counted.messages, noun);
+        Ok(format!("Remove {more}{counted} from {queue}?"))
+    })?;
+    delete(messages, server)
+}
+
+/// Fails if some of the messages stay.
+fn delete(messages: SelectedMessages, server: &ServerOptions) -> Result<(), CommandFailure> {
     let deleted = server.ask_printing_result(&question::delete_messages(messages))?;
     if !server.is_json() {
         say!("removed messages: {}", deleted.messages);
@@ -200,7 +227,7 @@ pub fn delete(messages: SelectedMessages, server: &ServerOptions) -> Result<(), 
         None | Some(0) => Ok(()),
         Some(waiting) => Err(format!(
             "{} not removed: they wait for their next attempt, or for their dead-letter target; \
-             `troika queue purge` without a selection removes them",
+             `troika queue purge --yes` without a selection removes them",
             count(waiting, "message")
         )
         .into()),

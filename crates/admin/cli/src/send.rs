@@ -30,7 +30,7 @@ pub struct SendOptions {
     /// The body [default: standard input, unless that is a terminal or empty]
     #[arg(long, value_name = "TEXT")]
     body: Option<String>,
-    /// A header or property; numbers, true and false keep their type, other values are strings
+    /// A header or property; numbers, true and false keep their type, other values (also 1.10) are strings
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Value)>,
     /// The QoS for an MQTT topic [default: 1]

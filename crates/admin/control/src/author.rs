@@ -43,6 +43,11 @@ impl<'t> AuthorRights<'t> {
         Ok((self.0.iter()).try_for_each(|rights| rights.check_queue(action, queue))?)
     }
 
+    /// A topic permission.
+    pub fn check_key(&self, action: Action, address: &str, key: &str) -> Result<(), ControlError> {
+        Ok((self.0.iter()).try_for_each(|rights| rights.check_key(action, address, key))?)
+    }
+
     /// To look at the messages of a queue, or to remove them.
     pub fn check_reading(&self, queue: &Queue) -> Result<(), ControlError> {
         self.check_queue(Action::Read, queue)

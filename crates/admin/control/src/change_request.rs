@@ -172,6 +172,10 @@ impl ControlState {
                 json: to_json(&send::send(handle, message)?),
                 messages: 0,
             }),
+            ChangeRequest::SendAgain(original) => Ok(ChangeResult {
+                json: to_json(&send::send_again(handle, original)?),
+                messages: 0,
+            }),
             ChangeRequest::MoveMessages { messages, to } => {
                 transfer::move_messages(handle, messages, to).map(Into::into)
             }

@@ -40,7 +40,7 @@ use super::diagnosis::pauses::SettlementPauses;
 use super::messages::reading_turns::{ReadingTurn, ReadingTurns};
 use super::messages::receivers::Receivers;
 use super::messages::{
-    dead_letters, explain, follow, hashes, history, scheduled, show, tail, timelines,
+    count, dead_letters, explain, follow, hashes, history, scheduled, show, tail, timelines,
 };
 use super::page::{EmitRow, Page};
 use super::rabbitmq::parameters::DefaultParameters;
@@ -380,6 +380,7 @@ impl ControlState {
         request: &ControlRequest,
     ) -> Result<Option<ReadingTurn<'_>>, ControlError> {
         let (ControlRequest::Peek(_)
+        | ControlRequest::Count(_)
         | ControlRequest::Find(_)
         | ControlRequest::Scheduled(_)
         | ControlRequest::TimelinePart(TimelinePart::Stored(_))) = request
@@ -489,6 +490,7 @@ impl ControlState {
                 result(explained.map_err(|error| crate::login_check::with_hint(self, error)))
             }
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
+            ControlRequest::Count(messages) => result(count::count(&self.handle, messages)),
             ControlRequest::HashMessages(request) => result(hashes::hash(&self.handle, request)),
             ControlRequest::CopyDelayed(request) => result(crate::messages::delayed_copies::store(
                 &self.handle,

@@ -159,11 +159,12 @@ pub(super) fn close_all(request: &ApiRequest, connections: &[ConnectionDetails])
             "User not authorised to access object",
         ));
     }
+    let reason = request.head.headers.get("x-reason");
+    let reason = reason.map(|text| String::from_utf8_lossy(text.as_bytes()));
     for connection in connections {
-        let reason = request.head.header("x-reason").unwrap_or(DEFAULT_REASON);
         let closed = request.change(ChangeRequest::CloseConnection {
             id: pid::connection(request.node.identity(), connection.session),
-            reason: reason.to_owned(),
+            reason: reason.as_deref().unwrap_or(DEFAULT_REASON).to_owned(),
         });
         // The client may have gone meanwhile.
         if let Err(error) = closed

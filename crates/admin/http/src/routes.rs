@@ -490,6 +490,10 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":
         get(Vhost, troika::peek, "Matching messages, left in place; a topic takes partition, offset, newest_first");
+    "/troika/messages/{vhost}/{name}/count":
+        ask(Vhost, troika::count, "Counts what the body selects; as_of in a selection then leaves later messages out");
+    "/troika/messages/{vhost}/{name}/resend/{row}":
+        post(Vhost, troika::send_again, "Sends a copy of a message to its exchange, with its key");
     "/troika/messages/{vhost}/{name}/delete":
         post(Vhost, troika::delete, "Deletes the messages of a queue that the body selects; all only with all: true");
     "/troika/messages/{vhost}/{name}/move":

@@ -5,8 +5,9 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    ChangeOutcome, DamageSummary, DeadLetterRow, Diagnosis, DiskReport, Explanation, FoundMessages,
-    LastBackup, MemoryOfNodes, MessageRow, SearchExtent, TransferOutcome,
+    ChangeOutcome, CountedMessages, DamageSummary, DeadLetterRow, Diagnosis, DiskReport,
+    Explanation, FoundMessages, LastBackup, MemoryOfNodes, MessageRow, SearchExtent, SentMessage,
+    TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::{ClusterCommand, ClusterStatus};
@@ -14,7 +15,7 @@ use api::json::to_json;
 use api::live::{self, MessageSource, TailRequest, TailedMessages};
 use api::message_request::{
     ExplainRequest, FindRequest, MessageSelection, PeekRequest, ScheduledRequest,
-    ScheduledSelection, SelectedMessages, TopicRange,
+    ScheduledSelection, SelectedMessages, StoredRow, TopicRange,
 };
 use api::operation::RequestPlace;
 use api::question::{self, NoRow, Question, TypedAnswer};
@@ -29,6 +30,7 @@ use super::admission::LeaderOutage;
 use super::answer_writer::AnswerWriter;
 use super::body::{JsonBody, read};
 use super::list;
+use super::messages::lasting_block;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
@@ -225,7 +227,7 @@ pub(super) fn number(request: &ApiRequest, name: &str, default: usize) -> Result
     number.map_err(|_| ApiError::bad_request(format!("{name} is no number: {text}")))
 }
 
-/// The fields of [`MessageSelection`] in the query.
+/// The fields of [`MessageSelection`] in the query. Commas separate the `rows`.
 pub(super) fn selection(request: &ApiRequest) -> Result<MessageSelection, ApiError> {
     const TEXTS: [&str; 9] = [
         "id",
@@ -243,6 +245,9 @@ pub(super) fn selection(request: &ApiRequest) -> Result<MessageSelection, ApiErr
     for name in TEXTS {
         let value = request.query(name).map(Value::from);
         fields.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    if let Some(rows) = request.query("rows") {
+        fields.insert("rows".to_owned(), rows.split(',').collect());
     }
     for name in TIMES {
         if request.query(name).is_some() {
@@ -288,6 +293,32 @@ fn selected(request: &ApiRequest, fields: TransferFields) -> Result<SelectedMess
         selection: fields.selection,
         limit: fields.limit,
     })
+}
+
+pub(super) fn count(
+    request: &ApiRequest,
+    body: JsonBody<TransferFields>,
+) -> ApiResult<CountedMessages> {
+    let fields = TransferFields {
+        all: true,
+        ..transfer_fields(request, body)?
+    };
+    let counted = request.ask(&question::count(selected(request, fields)?))?;
+    Ok(ApiReply::json(&counted.result))
+}
+
+pub(super) fn send_again(request: &ApiRequest) -> ApiResult<SentMessage> {
+    require(request, Action::Read, Resource::Queue(request.path("name")))?;
+    let namespace = request.scope().map(|scope| scope.namespace());
+    if let Some((limit, text)) = lasting_block(&request.topology, namespace, &request.user) {
+        return Err(ApiError::unavailable(text).at(limit));
+    }
+    let sent = request.ask(&question::send_again(StoredRow {
+        vhost: request.path("vhost").to_owned(),
+        queue: request.path("name").to_owned(),
+        row: request.path("row").to_owned(),
+    }))?;
+    Ok(ApiReply::json(&sent.result))
 }
 
 pub(super) fn move_messages(

@@ -21,7 +21,7 @@ pub struct GroupFields {
     pub retries: Option<u32>,
 }
 
-/// The body of a request that moves or deletes messages.
+/// The body of a request that counts, moves or deletes messages.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]

@@ -37,6 +37,12 @@ pub struct MessageSelection {
     pub since_ms: Option<u64>,
     /// Only messages that arrived before this time.
     pub until_ms: Option<u64>,
+    /// Only the messages with these ids in their rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows: Option<Vec<String>>,
+    /// Only messages that the queue or topic had at the count that has returned this text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<String>,
 }
 
 impl MessageSelection {
@@ -177,7 +183,7 @@ pub struct FollowRequest {
     pub selection: MessageSelection,
 }
 
-/// Messages of a queue to move or delete. Those that a consumer holds are left out.
+/// Messages of a queue to count, move or delete. Those that a consumer holds are only counted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SelectedMessages {
@@ -189,6 +195,17 @@ pub struct SelectedMessages {
     /// Default: all that are there now.
     #[serde(default)]
     pub limit: Option<u64>,
+}
+
+/// One message of a queue or of its history.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredRow {
+    #[serde(default = "default_vhost")]
+    pub vhost: String,
+    pub queue: String,
+    /// The id in its row.
+    pub row: String,
 }
 
 /// A message to send. It is persistent, unless it has QoS 0.

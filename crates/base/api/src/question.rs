@@ -9,18 +9,19 @@ use serde_json::Value;
 
 use crate::answer::{
     AuditGaps, AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome,
-    ChannelRow, ConnectionRow, ConsumerRow, DamageSummary, DeadLetterRow, DeadLetterTotal,
-    Diagnosis, DiskReport, DiskStatus, ExchangeRow, Explanation, FreedTable, GroupRow, LogLine,
-    LogPosition, MemoryHolders, MemoryOfNodes, MessageRow, MetLimitRow, OpenedTap, PolicyPreview,
-    QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup,
-    ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
+    ChannelRow, ConnectionRow, ConsumerRow, CountedMessages, DamageSummary, DeadLetterRow,
+    DeadLetterTotal, Diagnosis, DiskReport, DiskStatus, ExchangeRow, Explanation, FreedTable,
+    GroupRow, LogLine, LogPosition, MemoryHolders, MemoryOfNodes, MessageRow, MetLimitRow,
+    OpenedTap, PolicyPreview, QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus,
+    SettingRow, ShownGroup, ShownQueue, ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow,
+    VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::delayed_copy::{DelayedCopies, StoredCopies};
 use crate::message_hash::{HashRequest, MessageHashes};
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, SelectedMessages,
-    SendRequest,
+    SendRequest, StoredRow,
 };
 use crate::request::{
     BackupRequest, ChangeRequest, ClearPassword, ControlRequest, FieldNames, ListRequest,
@@ -346,6 +347,14 @@ pub fn change(change: ChangeRequest) -> Question<NoRow, ChangeOutcome> {
 
 pub fn send(request: SendRequest) -> Question<NoRow, SentMessage> {
     Question::new(ControlRequest::Change(ChangeRequest::Send(request)))
+}
+
+pub fn send_again(original: StoredRow) -> Question<NoRow, SentMessage> {
+    Question::new(ControlRequest::Change(ChangeRequest::SendAgain(original)))
+}
+
+pub fn count(messages: SelectedMessages) -> Question<NoRow, CountedMessages> {
+    Question::new(ControlRequest::Count(messages))
 }
 
 pub fn move_messages(messages: SelectedMessages, to: String) -> Question<NoRow, TransferOutcome> {

@@ -19,7 +19,7 @@ use crate::cluster::ClusterCommand;
 use crate::message_hash::HashRequest;
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, ScheduledSelection,
-    SelectedMessages, SendRequest,
+    SelectedMessages, SendRequest, StoredRow,
 };
 use crate::missing::MissingObject;
 use crate::mqtt::{MqttDeletion, MqttQuery};
@@ -119,6 +119,8 @@ pub enum ControlRequest {
     Explain(ExplainRequest),
     /// Returns the first messages that match. They stay as they are.
     Peek(PeekRequest),
+    /// Counts the messages that a move or a deletion would meet, and returns the bound that leaves later ones out.
+    Count(SelectedMessages),
     /// Returns the hashes of the next messages of a partition.
     HashMessages(HashRequest),
     /// Stores delayed messages of the source of a migration.
@@ -295,6 +297,8 @@ pub enum ChangeRequest {
     },
     /// Sends a message to an exchange or topic.
     Send(SendRequest),
+    /// Sends a copy of a stored message to the exchange and with the key of the original.
+    SendAgain(StoredRow),
     /// Moves messages to the end of another queue.
     MoveMessages {
         messages: SelectedMessages,

@@ -108,7 +108,7 @@ named! {
         AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis, DiskReport,
         ConsumerRow, Explanation, FlowGraph, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
         DamageSummary, LastBackup, MemoryOfNodes, SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
-        BrokerList,
+        BrokerList, CountedMessages, SentMessage,
     }
     bridge::{
         BridgeRow, PeerTestRow,

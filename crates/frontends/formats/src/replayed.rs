@@ -51,6 +51,34 @@ pub fn replayed_copy(record: &Record<'_>, copy: ReplayedCopy) -> Option<Rewritte
     Some(RewrittenMessage { native, body })
 }
 
+/// The copy that an operator sends again, without a mark. `series` names no other copy. `None` if the bytes of the
+/// original serve, as in all formats but OpenWire.
+pub fn resent_copy(record: &Record<'_>, series: &str) -> Option<RewrittenMessage> {
+    if StoredLanguage::of(record) != StoredLanguage::Openwire {
+        return None;
+    }
+    let mut message = decode_canonical(record.native).ok()?;
+    (message.transaction_id, message.original_transaction_id) = (None, None);
+    message.message_id = Some(renumbered(message.message_id.take(), series, 1));
+    let mut native = Vec::new();
+    let body = encode_canonical(&message, &mut native).ok()?;
+    let body = body.start as u32..body.end as u32;
+    Some(RewrittenMessage { native, body })
+}
+
+/// Keeps the `JMSMessageID`. A client with failover discards a message whose producer and number it has seen.
+fn renumbered(original: Option<MessageId>, series: &str, sequence: u64) -> MessageId {
+    let text = |id: MessageId| {
+        id.text_view
+            .clone()
+            .unwrap_or_else(|| id.to_string().into())
+    };
+    MessageId {
+        text_view: original.map(text),
+        ..numbered_id(series, sequence)
+    }
+}
+
 fn append_body(record: &Record<'_>, out: &mut Vec<u8>) -> Range<u32> {
     insert_body(record.body(), out.len(), out)
 }
@@ -133,17 +161,12 @@ fn write_openwire(
     message.marshalled_properties = Some(Cow::Owned(bytes));
     (message.transaction_id, message.original_transaction_id) = (None, None);
     message.expiration = 0;
-    // A client with failover discards a message whose producer and number it has seen.
     let series = format!("ID:replay-{}-{}", copy.started, copy.replay);
-    let text = |id: MessageId| {
-        id.text_view
-            .clone()
-            .unwrap_or_else(|| id.to_string().into())
-    };
-    message.message_id = Some(MessageId {
-        text_view: message.message_id.take().map(text),
-        ..numbered_id(&series, copy.sequence)
-    });
+    message.message_id = Some(renumbered(
+        message.message_id.take(),
+        &series,
+        copy.sequence,
+    ));
     let is_large = |it: &Cow<'_, [u8]>| {
         it.len() >= SharedBytes::LARGE_BYTES && it.len() == record.body().len()
     };

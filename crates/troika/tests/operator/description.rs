@@ -55,6 +55,8 @@ POST /login username=guest&password=guest
 
 /// After everything was read.
 const LAST_CHANGES: &str = r#"
+POST /troika/messages/{vhost}/{name}/count {}
+POST /troika/messages/{vhost}/{name}/resend/{row} {}
 POST /troika/dead-letters/{vhost}/{name}/retry {"limit":1}
 POST /troika/messages/{vhost}/{name}/move {"to":"q","limit":1}
 POST /troika/messages/{vhost}/{name}/delete {"all":true}
@@ -87,6 +89,7 @@ impl DescribedApi {
             "{properties}" => "k",
             "{component}" => "operator_policy",
             "{within}" | "{port}" | "{number}" => "1",
+            "{row}" => "@0",
             "{unit}" => "weeks",
             "{name}" if route.starts_with("/troika/topics") => "t",
             "{name}" if route.starts_with("/troika/history") => "q",

@@ -21,6 +21,7 @@ mod closed_doors;
 mod cluster;
 mod console;
 mod control;
+mod counted_messages;
 mod damage;
 mod dead_letters;
 mod default_logins;

@@ -98,7 +98,7 @@ fn only_a_person_is_asked_before_messages_are_deleted() {
     done(dir, "topic declare news");
     done(dir, "vhost add shop");
     // Returns the exit code, and the question.
-    let typed = |words: &str, answer: &str| {
+    let typed_after = |words: &str, meanwhile: &dyn Fn(), answer: &str| {
         let mut terminal = TestTerminal::open();
         let mut asked = terminal.run(dir, &Vec::from_iter(words.split(' ')));
         let mut question = Vec::new();
@@ -107,10 +107,12 @@ fn only_a_person_is_asked_before_messages_are_deleted() {
             terminal.keyboard.read_exact(&mut byte).unwrap();
             question.extend(byte);
         }
+        meanwhile();
         terminal.keyboard.write_all(answer.as_bytes()).unwrap();
         let code = ended(&mut asked).and_then(|status| status.code());
         (code, String::from_utf8(question).unwrap())
     };
+    let typed = |words: &str, answer: &str| typed_after(words, &|| (), answer);
     let question = "Purge the queue \"orders\", which has 1 message and 0 consumers? [y/N] ";
     assert_eq!(
         typed("queue purge orders", "\n"),
@@ -125,6 +127,12 @@ fn only_a_person_is_asked_before_messages_are_deleted() {
         assert_eq!(typed(words, "no\n").0, Some(1), "{words}");
     }
     assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 1);
+    // A message that arrives while the question is open stays.
+    let send = || drop(done(dir, "send queue://orders --body kept"));
+    for words in ["queue purge orders", "queue purge orders --text kept"] {
+        assert_eq!(typed_after(words, &send, "y\n").0, Some(0), "{words}");
+        assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 1);
+    }
     assert_eq!(typed("queue purge orders", "y\n").0, Some(0));
     assert_eq!(json(dir, "queue show orders")["queue"]["ready"], 0);
     assert_eq!(typed("topic delete news --yes", "").0, Some(0));

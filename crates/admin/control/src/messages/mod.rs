@@ -12,13 +12,15 @@
 //! - [`dead_letters`]: how many there are, where and why. [`unselected`]: those that no consumer's selector matches.
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
 //!   [`resend`]: the same for dead letters of RocketMQ's groups.
-//! - [`send`]: sends a [`described_message`]. [`explain`]: where it would go, and what an
+//!   [`count`]: how many they would meet. Its [`store_ends`] keep later messages out.
+//! - [`send`]: sends a [`described_message`], or a copy of a stored one. [`explain`]: where it would go, and what an
 //!   [`explained_queue`] would do to it. A [`dead_letter_path`] shows where it would end then, and
 //!   [`network_notes`] which brokers would get it. [`queue_writing`]: which clients may send it to a queue.
 //!
 //! The requests are in [`api::message_request`].
 
 pub(crate) mod browse;
+pub(super) mod count;
 pub(super) mod dead_letter_path;
 pub(super) mod dead_letters;
 pub(crate) mod delayed;
@@ -44,6 +46,7 @@ pub(crate) mod selection;
 pub(super) mod send;
 pub(crate) mod show;
 mod source;
+mod store_ends;
 pub(super) mod tail;
 pub(super) mod timelines;
 mod topic_range;

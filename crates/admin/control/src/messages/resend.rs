@@ -57,6 +57,7 @@ impl<'t> GroupDeadLetters<'t> {
         };
         let retries = scope.address(&name).ok_or_else(missing)?;
         let filter = MessageFilter::new(handle, &messages.selection)?;
+        filter.check_owner(self.topic.id.0)?;
         let now = handle.ask(queries::now)?;
         let mut resending = Resending {
             handle,

@@ -1,5 +1,6 @@
 //! Finds out which stored messages an operator means.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use api::json_escapes;
@@ -13,6 +14,7 @@ use formats::selector;
 use formats::trace_context::{TraceParent, context_of};
 use server::mailbox::ControlHandle;
 
+use super::store_ends::StoreEnds;
 use crate::error::ControlError;
 
 /// RocketMQ's keys, separated by spaces.
@@ -25,6 +27,8 @@ pub(super) struct MessageFilter {
     selector: Option<Predicate>,
     place: Option<MessagePlace>,
     after: Option<MessagePlace>,
+    rows: Option<BTreeSet<MessagePlace>>,
+    ends: Option<StoreEnds>,
     reason: Option<DeathReason>,
     trace_id: Option<[u8; 16]>,
 }
@@ -49,6 +53,17 @@ impl fmt::Display for MessagePlace {
 }
 
 impl MessagePlace {
+    pub(super) fn of_row(id: &str) -> Result<MessagePlace, ControlError> {
+        let text = || format!("\"{id}\" is not the id of a row");
+        MessagePlace::parse(id).ok_or_else(|| ControlError::Invalid(text()))
+    }
+
+    /// `None` for the first place of a queue or partition.
+    pub(super) fn previous(self) -> Option<MessagePlace> {
+        let position = Position(self.position.0.checked_sub(1)?);
+        Some(MessagePlace { position, ..self })
+    }
+
     pub fn parse(id: &str) -> Option<MessagePlace> {
         let id = id.strip_prefix('@')?;
         let (partition, position) = match id.split_once('.') {
@@ -70,16 +85,23 @@ impl MessageFilter {
     ) -> Result<MessageFilter, ControlError> {
         let selector = selection.selector.as_deref().unwrap_or_default();
         let selector = parse_selector(handle, selector)?;
-        let after = selection.after.as_deref().map(|id| {
-            let text = || format!("\"{id}\" is not the id of a row");
-            MessagePlace::parse(id).ok_or_else(|| ControlError::Invalid(text()))
+        let after = selection.after.as_deref().map(MessagePlace::of_row);
+        let rows = selection.rows.as_ref();
+        let rows = rows.map(|ids| ids.iter().map(|id| MessagePlace::of_row(id)).collect());
+        let rows: Option<BTreeSet<MessagePlace>> = rows.transpose()?;
+        let before_rows = rows.as_ref().and_then(|rows| rows.first()?.previous());
+        let ends = selection.as_of.as_deref().map(|text| {
+            let invalid = || format!("\"{text}\" is not the as_of of a count");
+            StoreEnds::parse(text).ok_or_else(|| ControlError::Invalid(invalid()))
         });
         Ok(MessageFilter {
             queue: None,
             selection: selection.clone(),
             selector,
             place: selection.id.as_deref().and_then(MessagePlace::parse),
-            after: after.transpose()?,
+            after: after.transpose()?.max(before_rows),
+            rows,
+            ends: ends.transpose()?,
             reason: selection.reason.map(death_reason),
             trace_id: selection.anywhere.as_deref().and_then(trace_id),
         })
@@ -94,6 +116,23 @@ impl MessageFilter {
     /// No message up to this one matches.
     pub fn after(&self) -> Option<MessagePlace> {
         self.after
+    }
+
+    /// Whether neither this message nor a later one matches.
+    pub fn ends_before(&self, place: MessagePlace) -> bool {
+        let is_behind_rows = |rows: &BTreeSet<MessagePlace>| rows.last() < Some(&place);
+        let is_behind_ends = |it: &StoreEnds| it.ends.last() <= Some(&place);
+        self.rows.as_ref().is_some_and(is_behind_rows)
+            || self.ends.as_ref().is_some_and(is_behind_ends)
+    }
+
+    /// Refuses the bound of another queue or topic than the one with this id.
+    pub fn check_owner(&self, id: u64) -> Result<(), ControlError> {
+        if self.ends.as_ref().is_some_and(|ends| ends.owner != id) {
+            let text = "these messages were counted in another queue or topic, or before it was declared again";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+        Ok(())
     }
 
     /// Whether it searches bodies for a text.
@@ -116,12 +155,16 @@ impl MessageFilter {
             dead_lettered_in,
             since_ms,
             until_ms,
+            rows: _,
+            as_of: _,
         } = &self.selection;
         let envelope = &record.envelope;
         let death = envelope.deaths.first();
         let is_wanted =
             |wanted: &Option<String>, is: &dyn Fn(&str) -> bool| wanted.as_deref().is_none_or(is);
         self.after.is_none_or(|after| place > Some(after))
+            && (self.rows.as_ref()).is_none_or(|rows| place.is_some_and(|it| rows.contains(&it)))
+            && (self.ends.as_ref()).is_none_or(|ends| place.is_some_and(|it| ends.contains(it)))
             && since_ms.is_none_or(|since| envelope.received.0 >= since)
             && until_ms.is_none_or(|until| envelope.received.0 < until)
             && (!dead_letters

@@ -349,6 +349,7 @@ impl SelectionReader {
         messages: &SelectedMessages,
     ) -> Result<SelectionReader, ControlError> {
         let filter = MessageFilter::new(handle, &messages.selection)?.within(&messages.queue);
+        filter.check_owner(queue.0)?;
         let until_ms = match messages.selection.until_ms {
             Some(until_ms) => until_ms,
             None => later_than_all(handle)?.0,
@@ -388,8 +389,9 @@ impl SelectionReader {
         let mut batch = Vec::new();
         while (batch.len() as u64) < BATCH_MAX.min(self.left)
             && let Some(message) = self.browser.next()?
+            && let place = self.store.place(message.position)
+            && !self.filter.ends_before(place)
         {
-            let place = self.store.place(message.position);
             self.last = Some(place);
             let Ok(record) = Record::decode(&message.record) else {
                 continue;

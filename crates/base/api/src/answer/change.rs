@@ -47,6 +47,18 @@ pub struct HoldingExchange {
     pub ms: u64,
 }
 
+/// The messages that a move, a retry or a deletion would meet.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CountedMessages {
+    /// With those that a consumer holds.
+    pub messages: u64,
+    /// If not, the time was up, and more may match.
+    pub complete: bool,
+    /// In a selection, it leaves out all messages that have arrived since this count.
+    pub as_of: String,
+}
+
 /// What became of the messages that were to be moved, retried or deleted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -124,6 +124,8 @@ impl ChangeRequest {
                 reporter: ChangeReporter::Nobody,
                 ..by_server("send to", unlisted(Some(&send.vhost), &send.destination))
             },
+            Self::SendAgain(it) => by_server("send message again", queue(&it.vhost, &it.queue))
+                .with_value(json!({ "row": it.row })),
             Self::MoveMessages { messages, to } => {
                 let name = format!("{} to {to}", messages.queue);
                 in_parts("move messages", unlisted(Some(&messages.vhost), &name))

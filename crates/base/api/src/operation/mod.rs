@@ -83,6 +83,7 @@ impl ControlRequest {
             | Self::Stream(_)
             | Self::History(_)
             | Self::Peek(_)
+            | Self::Count(_)
             | Self::HashMessages(_)
             | Self::CopyDelayed(_)
             | Self::Drain

@@ -33,6 +33,13 @@ impl Node {
         shard.dispatch.queue_heads(queue, &shard.state)
     }
 
+    /// The number of stored messages, and the position that the next one gets in each band. `None` if the queue
+    /// does not exist.
+    pub fn queue_ends(&self, queue: QueueId) -> Option<(u64, Vec<Position>)> {
+        let known = self.shards[queue.shard()].state.queue(queue)?;
+        Some((known.message_count(), known.next_positions().collect()))
+    }
+
     /// The first message of a partition that a group has neither consumed nor leased.
     pub fn first_waiting(
         &self,
