@@ -108,6 +108,7 @@ impl SharedBytes {
 impl Deref for SharedBytes {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         &(*self.buffer).as_ref()[self.range.clone()]
     }

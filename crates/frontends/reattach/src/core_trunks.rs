@@ -18,10 +18,13 @@ use broker::id::{Index, QueueId, ReactorId, SessionId, Token};
 use broker::node::Node;
 use broker::record::Record;
 use broker::workers::{PublishNotes, PublishNumbers, Unstored, WorkerCommand};
-use gateway::served::output_of;
+use gateway::served::{ServedEvents, output_of};
 
 use crate::clients::{ClientOrder, ClientReport};
-use crate::frame::{CoreNews, KnownConsumer, Registration, Step, ToCore, ToWorker, VERSION};
+use crate::frame::{
+    CoreFrame, CoreNews, Frame, FrameForm, KnownConsumer, Registration, Step, StepEvents, ToCore,
+    ToWorker, VERSION, WorkerFrame,
+};
 use crate::topology::{GrantedLease, TopologyFeed};
 
 /// A worker must greet a new lead, and be drained, within this part of T.
@@ -57,8 +60,9 @@ struct Trunk {
     stage: TrunkStage,
     member: u64,
     worker: Option<ReactorId>,
-    arrived: VecDeque<Vec<u8>>,
-    frames: Vec<Vec<u8>>,
+    form: FrameForm,
+    arrived: VecDeque<CoreFrame>,
+    frames: Vec<WorkerFrame>,
     question: u64,
     /// The question and the committed publish that the worker was last told of.
     told: (u64, u64),
@@ -113,7 +117,65 @@ pub struct CoreTrunks {
 
 impl Trunk {
     fn send(&mut self, changed: Index, news: CoreNews<'_>) {
-        self.frames.push(ToWorker { changed, news }.encode());
+        self.frames.push(ToWorker { changed, news }.encode().into());
+    }
+
+    /// Returns the output that the events will cause.
+    fn send_events(
+        &mut self,
+        (changed, step): (Index, Step),
+        events: Vec<Event>,
+        records: &dyn Records,
+    ) -> Vec<(SessionId, usize)> {
+        let (question, committed) = self.told;
+        let session_of = |event: &Event| event.session().expect("it was taken for its session");
+        if self.form == FrameForm::Values {
+            let mut served = ServedEvents::with_space(events.len());
+            for event in events {
+                let session = session_of(&event);
+                if let Some(bytes) = handed_off_bytes(&event) {
+                    served.expect_output(session, bytes);
+                }
+                served.push(session, event, records);
+            }
+            let output = served.expected_output().to_vec();
+            self.frames.push(Frame::Value(Box::new(StepEvents {
+                changed,
+                step,
+                question,
+                committed,
+                events: served,
+            })));
+            return output;
+        }
+        let (mut named, mut output) = (Vec::new(), Vec::new());
+        for event in &events {
+            let session = session_of(event);
+            let bytes = match (handed_off_bytes(event), output_of(session, event, records)) {
+                (Some(bytes), _) => bytes,
+                (None, Some((message, record, bytes))) => {
+                    named.push((message, Cow::from(record)));
+                    bytes
+                }
+                (None, None) => continue,
+            };
+            match output.last_mut() {
+                Some((last, sum)) if *last == session => *sum += bytes,
+                Some(_) | None => output.push((session, bytes)),
+            }
+        }
+        named.sort_unstable_by_key(|(message, _)| *message);
+        named.dedup_by_key(|(message, _)| *message);
+        let news = CoreNews::Events {
+            step,
+            question,
+            committed,
+            events,
+            records: named,
+            output: output.clone(),
+        };
+        self.send(changed, news);
+        output
     }
 
     fn take_urgent(&mut self, frame: &[u8]) -> Result<(), Undecodable> {
@@ -121,6 +183,14 @@ impl Trunk {
             (ToCore::Topology(request), Some(feed)) => feed.take_request(request),
             _ => Err(Undecodable("order of frames")),
         }
+    }
+}
+
+/// The size of a hand-off that the event delivers. The worker has its record.
+fn handed_off_bytes(event: &Event) -> Option<usize> {
+    match HandOffEvent::of(event)? {
+        HandOffEvent::Delivery { copy, .. } => Some(copy.record_bytes as usize),
+        _ => None,
     }
 }
 
@@ -139,7 +209,7 @@ fn repeated(number: u64, publish: PortableCommand<'_>) -> Result<RepeatedHandOff
             number,
             is_awaited: token.is_some(),
             head: copy.head,
-            record: copy.record.into(),
+            record: copy.record[..].into(),
         }),
         _ => Err(Undecodable("publish")),
     }
@@ -183,16 +253,23 @@ impl CoreTrunks {
         matches!(self.stage, LeadStage::Open | LeadStage::Draining(_))
     }
 
-    pub fn receive(&mut self, id: TrunkId, frame: Vec<u8>) {
+    pub fn receive(&mut self, id: TrunkId, frame: CoreFrame) {
         let trunk = self.trunks.entry(id).or_default();
         if trunk.stage == TrunkStage::Ended {
             return;
         }
-        if !ToCore::is_urgent(&frame) {
-            trunk.arrived.push_back(frame);
-        } else if let Err(damage) = trunk.take_urgent(&frame) {
-            trunk.damage = Some(damage);
-            self.end_trunk(id);
+        match &frame {
+            Frame::Bytes(bytes) if ToCore::is_urgent(bytes) => {
+                if let Err(damage) = trunk.take_urgent(bytes) {
+                    trunk.damage = Some(damage);
+                    self.end_trunk(id);
+                }
+            }
+            Frame::Bytes(_) => trunk.arrived.push_back(frame),
+            Frame::Value(_) => {
+                trunk.form = FrameForm::Values;
+                trunk.arrived.push_back(frame);
+            }
         }
     }
 
@@ -226,7 +303,7 @@ impl CoreTrunks {
         is_holding
     }
 
-    pub fn take_frames(&mut self, id: TrunkId) -> Vec<Vec<u8>> {
+    pub fn take_frames(&mut self, id: TrunkId) -> Vec<WorkerFrame> {
         let trunk = self.trunks.get_mut(&id);
         trunk.map_or_else(Vec::new, |it| std::mem::take(&mut it.frames))
     }
@@ -259,7 +336,7 @@ impl CoreTrunks {
         !self.commands.is_empty()
             || self.stage == LeadStage::Gathering && self.has_gathered()
             || self.stage == LeadStage::Restoring
-            || first.any(|it| ToCore::changed(it) <= node.applied())
+            || first.any(|it| it.changed() <= node.applied())
     }
 
     fn has_gathered(&self) -> bool {
@@ -375,7 +452,13 @@ impl CoreTrunks {
         while self.commands.is_empty()
             && let Some((id, frame)) = self.next_frame(node.applied())
         {
-            match self.take_frame(id, &frame, node) {
+            let taken = match frame {
+                Frame::Bytes(bytes) => {
+                    ToCore::decode(&bytes).and_then(|it| self.take_frame(id, it, node))
+                }
+                Frame::Value(value) => self.take_frame(id, *value, node),
+            };
+            match taken {
                 Ok(None) => {}
                 Ok(batch) => return batch,
                 Err(damage) => {
@@ -397,8 +480,8 @@ impl CoreTrunks {
         (!batch.is_empty()).then_some(batch)
     }
 
-    fn next_frame(&mut self, applied: Index) -> Option<(TrunkId, Vec<u8>)> {
-        let is_ready = |frame: &Vec<u8>| ToCore::changed(frame) <= applied;
+    fn next_frame(&mut self, applied: Index) -> Option<(TrunkId, CoreFrame)> {
+        let is_ready = |frame: &CoreFrame| frame.changed() <= applied;
         let later = self.trunks.range(self.last_taken + 1..);
         let mut turns = later.chain(self.trunks.range(..=self.last_taken));
         let (&id, _) = turns.find(|(_, it)| it.arrived.front().is_some_and(is_ready))?;
@@ -459,7 +542,7 @@ impl CoreTrunks {
     fn take_frame(
         &mut self,
         id: TrunkId,
-        frame: &[u8],
+        frame: ToCore<'_>,
         node: &Node,
     ) -> Result<Option<CommandBatch>, Undecodable> {
         use TrunkStage::{Drained, Draining, New, Open, Reattaching, Waiting};
@@ -468,7 +551,7 @@ impl CoreTrunks {
             true => Ok(()),
             false => Err(Undecodable("session of another worker")),
         };
-        match (ToCore::decode(frame)?, trunk.stage, trunk.worker) {
+        match (frame, trunk.stage, trunk.worker) {
             (
                 ToCore::Hello {
                     version: VERSION,
@@ -522,7 +605,6 @@ impl CoreTrunks {
                     last: numbered,
                     answered,
                 });
-                batch.begin_read(frame.len());
                 batch.extend_portable(commands)?;
                 return Ok(Some(batch));
             }
@@ -653,35 +735,7 @@ impl CoreTrunks {
             let (question, committed) = (trunk.question, known.notes.through);
             let told = std::mem::replace(&mut trunk.told, (question, committed));
             if !events.is_empty() || told != trunk.told {
-                let (mut named, mut output) = (BTreeMap::new(), Vec::new());
-                for event in &events {
-                    let session = event.session().expect("it was taken for its session");
-                    let bytes = match (HandOffEvent::of(event), output_of(session, event, records))
-                    {
-                        (Some(HandOffEvent::Delivery { copy, .. }), _) => {
-                            copy.record_bytes as usize
-                        }
-                        (_, Some((message, record, bytes))) => {
-                            named.insert(message, Cow::from(record));
-                            bytes
-                        }
-                        (_, None) => continue,
-                    };
-                    match output.last_mut() {
-                        Some((last, sum)) if *last == session => *sum += bytes,
-                        Some(_) | None => output.push((session, bytes)),
-                    }
-                }
-                all_output.extend_from_slice(&output);
-                let news = CoreNews::Events {
-                    step: self.step,
-                    question,
-                    committed,
-                    events,
-                    records: named.into_iter().collect(),
-                    output,
-                };
-                trunk.send(changed, news);
+                all_output.extend(trunk.send_events((changed, self.step), events, records));
             }
         }
         all_output

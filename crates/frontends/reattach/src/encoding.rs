@@ -1,12 +1,11 @@
 //! The commands and events that cross a trunk. Any change here needs a new [`VERSION`](crate::frame::VERSION).
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use broker::command_batch::{
     AckMode, Command, ConsumerOptions, Credit, DeleteCondition, DeliveryOutcome, Exclusivity,
-    MessageHead, PortableCommand, PortableCopy, Positions, StreamStart, TakeOver,
+    MessageHead, PortableCommand, PortableCopy, PortableRecord, Positions, StreamStart, TakeOver,
 };
 use broker::declaration_series::{SeriesOutcome, SeriesStep};
 use broker::drops::DropReason;
@@ -61,10 +60,10 @@ wire_with! {
             _ => Err(Undecodable("address")),
         };
     PortableCopy<'a>: |it, out| {
-        it.record.put(out);
+        out.put_bytes(&it.record);
         put_sized(out, |out| it.head.encode_meta(out));
     }, |reader| {
-        let record: Cow<'a, [u8]> = Wire::read(reader)?;
+        let record = PortableRecord::Received(reader.bytes()?);
         let size = u32::try_from(record.len()).map_err(|_| Undecodable("record"))?;
         let head = MessageHead::decode_meta(size, reader.bytes()?)?;
         Ok(PortableCopy { head, record })

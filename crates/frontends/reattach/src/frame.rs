@@ -15,6 +15,8 @@
 //!
 //! Reports and orders about [connections](crate::clients) may come at any time behind the hello. So may the
 //! frames about the [topology](crate::topology), once the core has sent the first.
+//!
+//! Within one process, the frames with commands and events are not encoded: see [`FrameForm`].
 
 use std::borrow::Cow;
 
@@ -24,6 +26,7 @@ use broker::event::Event;
 use broker::hand_off::{DeadHandOff, HandOffCommand, HandOffTable};
 use broker::id::{ConsumerId, Index, MessageRef, QueueId, ReactorId, SessionId};
 use broker::workers::{HeldDeliveries, PublishNotes, WorkerCommand};
+use gateway::served::ServedEvents;
 
 use crate::clients::{ClientOrder, ClientReport};
 use crate::topology::{TopologyNews, TopologyRequest, UrgentNews};
@@ -33,6 +36,33 @@ use crate::wire::{Wire, wire_enums, wire_structs};
 pub const VERSION: u32 = 1;
 /// The usual space for a command or an event without its record. A growing frame would be copied several times.
 const ITEM_BYTES: usize = 48;
+
+/// How a trunk carries commands and events. The worker chooses, and the core answers in the form of its hello.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum FrameForm {
+    #[default]
+    Bytes,
+    /// Both ends are in one process, and share the records. The rare frames are still bytes.
+    Values,
+}
+
+/// A frame on its way. Both forms keep their common order.
+pub enum Frame<V> {
+    Bytes(Vec<u8>),
+    Value(Box<V>),
+}
+
+pub type CoreFrame = Frame<ToCore<'static>>;
+pub type WorkerFrame = Frame<StepEvents>;
+
+/// A [`ToWorker`] with [`CoreNews::Events`], as a value.
+pub struct StepEvents {
+    pub(crate) changed: Index,
+    pub(crate) step: Step,
+    pub(crate) question: u64,
+    pub(crate) committed: u64,
+    pub events: ServedEvents,
+}
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum ToCore<'a> {
@@ -173,6 +203,54 @@ wire_enums! {
     }
 }
 
+impl<V> Frame<V> {
+    /// # Panics
+    /// If it is a value, which only a trunk with [`FrameForm::Values`] has.
+    pub fn into_bytes(self) -> Vec<u8> {
+        match self {
+            Frame::Bytes(bytes) => bytes,
+            Frame::Value(_) => panic!("a value cannot leave its process"),
+        }
+    }
+}
+
+impl<V> From<Vec<u8>> for Frame<V> {
+    fn from(bytes: Vec<u8>) -> Frame<V> {
+        Frame::Bytes(bytes)
+    }
+}
+
+impl CoreFrame {
+    /// The log entry that the core must have applied before it takes this frame.
+    pub(crate) fn changed(&self) -> Index {
+        match self {
+            Frame::Bytes(bytes) => match &bytes[..] {
+                [3, rest @ ..] => leading_index(rest),
+                _ => Index(0),
+            },
+            Frame::Value(value) => match **value {
+                ToCore::Commands { changed, .. } => changed,
+                _ => Index(0),
+            },
+        }
+    }
+}
+
+impl WorkerFrame {
+    /// See [`ToWorker`].
+    pub(crate) fn changed(&self) -> Index {
+        match self {
+            Frame::Bytes(bytes) => leading_index(bytes),
+            Frame::Value(value) => value.changed,
+        }
+    }
+}
+
+/// A damaged frame does not wait.
+fn leading_index(bytes: &[u8]) -> Index {
+    Index::read(&mut ByteReader::new(bytes)).unwrap_or_default()
+}
+
 impl<'a> ToCore<'a> {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(match self {
@@ -193,14 +271,6 @@ impl<'a> ToCore<'a> {
     /// Whether it is a [`ToCore::Topology`].
     pub(crate) fn is_urgent(bytes: &[u8]) -> bool {
         bytes.first() == Some(&20)
-    }
-
-    /// The log entry that the core must have applied before it decodes the rest.
-    pub(crate) fn changed(bytes: &[u8]) -> Index {
-        match bytes {
-            [3, rest @ ..] => ToWorker::changed(rest),
-            _ => Index(0),
-        }
     }
 }
 
@@ -234,11 +304,6 @@ impl<'a> ToWorker<'a> {
         let mut reader = ByteReader::new(bytes);
         Index::read(&mut reader).is_ok() && reader.u8() == Ok(20)
     }
-
-    /// A damaged frame does not wait.
-    pub(crate) fn changed(bytes: &[u8]) -> Index {
-        Index::read(&mut ByteReader::new(bytes)).unwrap_or_default()
-    }
 }
 
 pub(crate) fn dead_hand_off(command: &Command) -> Option<&DeadHandOff> {
@@ -255,7 +320,11 @@ pub(crate) fn record_bytes(command: &PortableCommand<'_>) -> usize {
     match command {
         PortableCommand::Publish {
             logged, volatile, ..
-        } => (logged.iter().chain(volatile).map(|it| it.record.len())).sum(),
+        } => (logged
+            .iter()
+            .chain(volatile)
+            .map(|it| it.head.size as usize))
+        .sum(),
         PortableCommand::Other(command) => dead_hand_off(command).map_or(0, |it| it.record.len()),
     }
 }

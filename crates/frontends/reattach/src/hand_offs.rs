@@ -18,6 +18,7 @@ use broker::id::{
 use broker::message_group::InMessageGroup;
 use broker::record::DeathReason;
 use broker::shard_state::ReleaseCounts;
+use broker::shared_bytes::SharedBytes;
 use broker::topology::Topology;
 use broker::workers::WorkerCommand;
 
@@ -214,8 +215,9 @@ impl HandOffStore {
     }
 
     /// Must follow the events of each frame.
-    pub fn take_delivered(&mut self) -> Vec<(MessageRef, Arc<[u8]>)> {
-        std::mem::take(&mut self.delivered)
+    pub fn take_delivered(&mut self) -> impl Iterator<Item = (MessageRef, SharedBytes)> + use<> {
+        let delivered = std::mem::take(&mut self.delivered).into_iter();
+        delivered.map(|(message, record)| (message, SharedBytes::whole(Arc::new(record))))
     }
 
     pub fn sent(&mut self, command: &Command) {

@@ -12,10 +12,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use broker::command_batch::{Command, Destination, PortableCommand, Positions};
+use broker::command_batch::{Command, Destination, PortableCommand, PortableRecord, Positions};
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Index, MessageRef, QueueId, SessionId, ShardId, Token};
 use broker::refusal::Refusal;
+use broker::shared_bytes::SharedBytes;
 use broker::topology::{QueueSpec, Topology, TopologyChange};
 use broker::workers::{PublishNotes, Unstored};
 
@@ -81,7 +82,7 @@ pub(crate) struct NextCommands {
 }
 
 /// An answer that the worker gives in place of a lead that has ended, with the record that it names.
-pub(crate) type OwnAnswer = (Event, Option<(MessageRef, Vec<u8>)>);
+pub(crate) type OwnAnswer = (Event, Option<(MessageRef, SharedBytes)>);
 
 pub(crate) fn bytes_of(command: &OwnedCommand) -> usize {
     COMMAND_BYTES + record_bytes(command)
@@ -338,7 +339,13 @@ impl Journal {
 
     /// The publish must stay until it is received, even if later ones are committed.
     pub fn handed_off(&mut self, number: u64) {
-        if let Some(publish) = self.take_publish(number) {
+        if let Some(mut publish) = self.take_publish(number) {
+            if let PortableCommand::Publish {
+                logged: Some(copy), ..
+            } = &mut publish.command
+            {
+                copy.record = PortableRecord::Shared(copy.record.detached());
+            }
             self.handed_off.insert(number, publish);
         }
     }
@@ -516,7 +523,7 @@ impl Journal {
                         token,
                         message,
                     };
-                    (returned, logged.map(|it| (message, it.record.into_owned())))
+                    (returned, logged.map(|it| (message, it.record.detached())))
                 }
                 Some(Unstored::Refused) => {
                     // The notes have no reason, and a negative confirm tells none.

@@ -8,26 +8,26 @@
 //!    that is not silent.
 //! 3. It [submits](WorkerLink::submit) the commands, and sends the [frames](WorkerLink::take_frames).
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker::bytes::Undecodable;
 use broker::command_batch::{AckMode, Command, CommandBatch, ConsumerOptions, PortableCommand};
-use broker::event::{CommandAnswer, Event, Records};
+use broker::event::{CommandAnswer, Event};
 use broker::hand_off::HandOffEvent;
-use broker::id::{Index, MessageRef, ReactorId, SessionId, Token};
-use broker::properties::Properties;
-use broker::record::Record;
+use broker::id::{Index, ReactorId, SessionId, Token};
 use broker::refusal::Refusal;
-use broker::shared_bytes::{SharedBuffer, SharedBytes};
+use broker::shared_bytes::SharedBytes;
 use broker::topology::{LoggedChange, Topology, TopologyFact};
 use broker::workers::WorkerCommand;
 use gateway::served::ServedEvents;
 
 use crate::clients::{ClientOrder, ClientReport};
-use crate::frame::{CoreNews, Registration, Step, ToCore, ToWorker, VERSION};
+use crate::frame::{
+    CoreFrame, CoreNews, Frame, FrameForm, Registration, Step, StepEvents, ToCore, ToWorker,
+    VERSION, WorkerFrame,
+};
 use crate::hand_offs::HandOffStore;
 use crate::journal::Journal;
 use crate::sessions::SessionTable;
@@ -84,8 +84,9 @@ pub struct WorkerLink {
     /// When it was last open.
     open_until: Duration,
     /// With their times of arrival.
-    arrived: VecDeque<(Duration, Vec<u8>)>,
-    frames: Vec<Vec<u8>>,
+    arrived: VecDeque<(Duration, WorkerFrame)>,
+    form: FrameForm,
+    frames: Vec<CoreFrame>,
     notices: VecDeque<LinkNotice>,
     reports: Vec<ClientReport>,
     journal: Journal,
@@ -103,23 +104,6 @@ struct Questions {
     asked: u64,
     sent: u64,
     answered: u64,
-}
-
-/// The records of one frame. A large frame comes with them, so that its bodies need no copy.
-struct FrameRecords<'a>(BTreeMap<MessageRef, Cow<'a, [u8]>>, Option<SharedBuffer>);
-
-impl Records for FrameRecords<'_> {
-    fn record(&self, message: MessageRef) -> Option<&[u8]> {
-        self.0.get(&message).map(|it| &**it)
-    }
-
-    fn share(&self, _message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
-        SharedBytes::within(self.1.clone()?, part)
-    }
-
-    fn with_properties(&self, record: &Record<'_>, visit: &mut dyn FnMut(&dyn Properties)) {
-        formats::view::with_properties(record, visit);
-    }
 }
 
 impl WorkerLink {
@@ -142,6 +126,7 @@ impl WorkerLink {
             phase: LinkPhase::Apart,
             open_until: Duration::ZERO,
             arrived: VecDeque::new(),
+            form: FrameForm::Bytes,
             frames: Vec::new(),
             notices: VecDeque::new(),
             reports: Vec::new(),
@@ -161,22 +146,31 @@ impl WorkerLink {
 
     /// There is a new trunk to a leader. An earlier one must be [lost](WorkerLink::lose_trunk). The core gets
     /// `reports` before it delivers anything.
-    pub fn begin_trunk(&mut self, reports: Vec<ClientReport>) {
+    pub fn begin_trunk(&mut self, form: FrameForm, reports: Vec<ClientReport>) {
         assert_eq!(self.phase, LinkPhase::Apart, "a worker has one trunk");
         let hello = ToCore::Hello {
             version: VERSION,
             member: self.member,
             registration: self.registration,
         };
-        self.frames.push(hello.encode());
+        self.form = form;
+        self.frames.push(match form {
+            FrameForm::Bytes => Frame::Bytes(hello.encode()),
+            FrameForm::Values => Frame::Value(Box::new(hello)),
+        });
         self.reports = reports;
         self.send_reports();
         if self.registration.is_some() {
-            self.frames.append(&mut self.hand_offs.begin_lead());
+            let table = self.hand_offs.begin_lead();
+            self.send(table);
             let wanted = self.journal.wanted_queues();
-            self.frames.append(&mut self.sessions.slices(wanted));
+            self.send(self.sessions.slices(wanted));
         }
         self.phase = LinkPhase::Greeted;
+    }
+
+    fn send(&mut self, frames: impl IntoIterator<Item = Vec<u8>>) {
+        self.frames.extend(frames.into_iter().map(Frame::Bytes));
     }
 
     /// The trunk is closed, or another node leads.
@@ -197,11 +191,11 @@ impl WorkerLink {
         }
     }
 
-    pub fn receive(&mut self, frame: Vec<u8>, now: Duration) {
-        if ToWorker::is_of_feed(&frame) {
+    pub fn receive(&mut self, frame: WorkerFrame, now: Duration) {
+        if matches!(&frame, Frame::Bytes(it) if ToWorker::is_of_feed(it)) {
             self.topology.note_feed();
         }
-        if !ToWorker::is_urgent(&frame) {
+        if !matches!(&frame, Frame::Bytes(it) if ToWorker::is_urgent(it)) {
             self.arrived.push_back((now, frame));
         } else if self.take_frame(frame, now).is_err() {
             self.end(DAMAGED);
@@ -249,7 +243,7 @@ impl WorkerLink {
         let mut reports = self.reports.drain(..).peekable();
         while reports.peek().is_some() {
             let slice = reports.by_ref().take(REPORTS_MAX).collect();
-            self.frames.push(ToCore::Reports(slice).encode());
+            self.frames.push(ToCore::Reports(slice).encode().into());
         }
     }
 
@@ -335,8 +329,7 @@ impl WorkerLink {
     pub fn next_notice(&mut self, now: Duration) -> Option<LinkNotice> {
         while self.notices.is_empty()
             && let known = self.topology.copy.through
-            && let Some((_, frame)) =
-                (self.arrived).pop_front_if(|(_, it)| ToWorker::changed(it) <= known)
+            && let Some((_, frame)) = (self.arrived).pop_front_if(|(_, it)| it.changed() <= known)
         {
             if self.take_frame(frame, now).is_err() {
                 self.end(DAMAGED);
@@ -361,13 +354,16 @@ impl WorkerLink {
         self.notices.push_back(LinkNotice::Ended(reason));
     }
 
-    fn take_frame(&mut self, frame: Vec<u8>, now: Duration) -> Result<(), Undecodable> {
-        let (shared, frame): (Option<SharedBuffer>, _) = match frame.len() {
-            SharedBytes::LARGE_BYTES.. => (Some(Arc::new(frame)), Vec::new()),
-            _ => (None, frame),
+    fn take_frame(&mut self, frame: WorkerFrame, now: Duration) -> Result<(), Undecodable> {
+        let frame = match frame {
+            Frame::Bytes(bytes) => Arc::new(bytes),
+            Frame::Value(events) => {
+                self.take_step(*events);
+                return Ok(());
+            }
         };
-        let frame = shared.as_deref().map_or(&frame[..], AsRef::as_ref);
-        match (ToWorker::decode(frame)?.news, self.phase) {
+        let ToWorker { changed, news } = ToWorker::decode(&frame)?;
+        match (news, self.phase) {
             (
                 CoreNews::Open {
                     registration,
@@ -389,30 +385,33 @@ impl WorkerLink {
                 let topology = &self.topology.copy.topology;
                 let (events, records): (Vec<_>, Vec<_>) =
                     self.journal.resolve(&notes, topology).into_iter().unzip();
-                let records = records.into_iter().flatten();
-                let records = records.map(|(message, record)| (message, record.into()));
-                self.pass_events(events, FrameRecords(records.collect(), None), Vec::new());
+                let mut answers = ServedEvents::counted(events, Vec::new());
+                answers.add_records(records.into_iter().flatten());
+                self.pass_events(answers);
             }
             (
                 CoreNews::Events {
                     step,
                     question,
                     committed,
-                    mut events,
+                    events,
                     records,
                     output,
                 },
-                phase,
+                _,
             ) => {
-                events.retain_mut(|event| self.take_event(event, step));
-                if phase != LinkPhase::Greeted {
-                    self.journal.committed(committed);
-                }
-                self.questions.answered = self.questions.answered.max(question);
-                let handed = self.hand_offs.take_delivered();
-                let handed = handed.iter().map(|(name, it)| (*name, Cow::from(&**it)));
-                let records = records.into_iter().chain(handed).collect();
-                self.pass_events(events, FrameRecords(records, shared.clone()), output);
+                let mut events = ServedEvents::counted(events, output);
+                events.add_records(records.into_iter().map(|(message, record)| {
+                    let record = SharedBytes::within(frame.clone(), &record);
+                    (message, record.expect("it is in its frame"))
+                }));
+                self.take_step(StepEvents {
+                    changed,
+                    step,
+                    question,
+                    committed,
+                    events,
+                });
             }
             (CoreNews::Order(order), _) => self.notices.push_back(LinkNotice::Order(order)),
             (CoreNews::Topology(news), _) => {
@@ -427,7 +426,8 @@ impl WorkerLink {
                     .take_urgent(news, self.registration.is_some())?;
             }
             (CoreNews::Repeat(numbers), LinkPhase::Greeted) => {
-                (self.frames).append(&mut self.journal.repeat_hand_offs(&numbers));
+                let repeated = self.journal.repeat_hand_offs(&numbers);
+                self.send(repeated);
             }
             (CoreNews::Drain, LinkPhase::Open) => self.enter(LinkPhase::Draining, now),
             (CoreNews::Continue, LinkPhase::Draining | LinkPhase::Drained) => {
@@ -450,21 +450,20 @@ impl WorkerLink {
             .extend(doubted.into_iter().map(LinkNotice::InDoubt));
     }
 
-    fn pass_events(
-        &mut self,
-        events: Vec<Event>,
-        records: FrameRecords<'_>,
-        output: Vec<(SessionId, usize)>,
-    ) {
-        let mut passed = ServedEvents::default();
-        for event in events {
-            if let Some(session) = event.session() {
-                passed.push(session, event, &records);
-            }
+    fn take_step(&mut self, news: StepEvents) {
+        let (mut events, step) = (news.events, news.step);
+        events.retain(|event| self.take_event(event, step));
+        if self.phase != LinkPhase::Greeted {
+            self.journal.committed(news.committed);
         }
-        passed.set_expected_output(output);
-        if !passed.is_empty() {
-            self.notices.push_back(LinkNotice::Events(passed));
+        self.questions.answered = self.questions.answered.max(news.question);
+        events.add_records(self.hand_offs.take_delivered());
+        self.pass_events(events);
+    }
+
+    fn pass_events(&mut self, events: ServedEvents) {
+        if !events.is_empty() {
+            self.notices.push_back(LinkNotice::Events(events));
         }
     }
 
@@ -587,15 +586,15 @@ impl WorkerLink {
         self.is_open() && !self.is_barrier_sent && self.journal.kept_settlements() > 0
     }
 
-    pub fn take_frames(&mut self, now: Duration) -> Vec<Vec<u8>> {
+    pub fn take_frames(&mut self, now: Duration) -> Vec<CoreFrame> {
         let changed = self.topology.copy.changed;
         let (waits_since, is_registered) = (self.waits_since(), self.registration.is_some());
         while let Some(request) = self.topology.next_request(waits_since, is_registered, now) {
-            self.frames.push(ToCore::Topology(request).encode());
+            self.send([ToCore::Topology(request).encode()]);
         }
         if self.phase == LinkPhase::Draining && !self.journal.has_doubts() {
             self.phase = LinkPhase::Drained;
-            self.frames.push(ToCore::Drained.encode());
+            self.send([ToCore::Drained.encode()]);
         }
         if self.needs_barrier()
             && (now >= self.next_barrier || self.journal.kept_settlements() > KEPT_SETTLEMENTS_MAX)
@@ -635,7 +634,10 @@ impl WorkerLink {
             answered: next.answered,
             commands: next.commands,
         };
-        self.frames.push(frame.encode());
+        self.frames.push(match self.form {
+            FrameForm::Bytes => Frame::Bytes(frame.encode()),
+            FrameForm::Values => Frame::Value(Box::new(frame.clone())),
+        });
         let ToCore::Commands { commands, .. } = frame else {
             unreachable!("it was made above");
         };

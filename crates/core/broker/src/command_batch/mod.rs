@@ -33,7 +33,7 @@ pub use lease::{
 pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,
 };
-pub use portable::{PortableCommand, PortableCopy};
+pub use portable::{PortableCommand, PortableCopy, PortableRecord};
 pub use precedence::{CollectedSend, PrecedingCommands};
 pub use subscription::{
     LostSubscription, SubscriberId, SubscriptionChange, SubscriptionEdit, SubscriptionSharing,

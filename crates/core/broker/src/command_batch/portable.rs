@@ -1,8 +1,12 @@
 //! Commands outside of their batch, so that a [worker](crate::workers) can keep them and send them to another node.
 
-use std::borrow::Cow;
+use std::ops::Deref;
+use std::sync::Arc;
 
-use super::{BatchSlot, Command, CommandBatch, IfDeleted, MessageHead, record_ranges};
+use super::message_batch::BatchSize;
+use super::{
+    BatchSlot, Command, CommandBatch, IfDeleted, MessageBatch, MessageHead, record_ranges,
+};
 use crate::bytes::Undecodable;
 use crate::id::{SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
@@ -25,7 +29,45 @@ pub enum PortableCommand<'a> {
 #[derive(Clone, PartialEq, Debug)]
 pub struct PortableCopy<'a> {
     pub head: MessageHead,
-    pub record: Cow<'a, [u8]>,
+    pub record: PortableRecord<'a>,
+}
+
+#[derive(Clone, Debug)]
+pub enum PortableRecord<'a> {
+    /// It has come from another process, and is not checked yet.
+    Received(&'a [u8]),
+    /// It keeps all records of its message batch in memory.
+    Shared(SharedBytes),
+}
+
+impl PortableRecord<'_> {
+    /// The same bytes, which keep no others in memory unless they fill most of their buffer.
+    pub fn detached(&self) -> SharedBytes {
+        match self {
+            PortableRecord::Shared(bytes) if bytes.is_large() => bytes.clone(),
+            PortableRecord::Shared(_) | PortableRecord::Received(_) => {
+                SharedBytes::whole(Arc::new(self.to_vec()))
+            }
+        }
+    }
+}
+
+impl Deref for PortableRecord<'_> {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            PortableRecord::Received(bytes) => bytes,
+            PortableRecord::Shared(bytes) => bytes,
+        }
+    }
+}
+
+impl PartialEq for PortableRecord<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
 }
 
 impl CommandBatch {
@@ -38,32 +80,36 @@ impl CommandBatch {
         }
     }
 
+    /// No record is copied.
+    ///
     /// # Panics
     /// If a publish has a producer or extras, or would create its queue.
     pub fn into_portable(mut self) -> Vec<(SessionId, PortableCommand<'static>)> {
         self.adopt_uploads();
-        let mut batches = self.batches.map(|batches| {
+        let batches = self.batches.map(|batches| {
             Vec::from_iter(batches.into_iter().map(|mut batch| {
                 batch.fill_bodies();
-                (Vec::from_iter(record_ranges(&batch.heads)), batch)
+                let (mut buffer, padding) = batch.records.into_parts();
+                // Only the records are charged.
+                if buffer.capacity() > 2 * buffer.len() {
+                    buffer.shrink_to_fit();
+                }
+                let ranges = Vec::from_iter(record_ranges(&batch.heads));
+                (Arc::new(buffer), padding, ranges, batch.heads)
             }))
         });
-        let mut copy = |shard: ShardId, copies: PerShard<Option<BatchSlot>>| {
+        let copy = |shard: ShardId, copies: PerShard<Option<BatchSlot>>| {
             let place = copies[shard]?;
-            let (ranges, batch) = &mut batches[shard][place.batch as usize];
+            let (buffer, padding, ranges, heads) = &batches[shard][place.batch as usize];
             let slot = usize::from(place.slot);
-            let record = if ranges.len() == 1 && batch.records.len() >= SharedBytes::LARGE_BYTES {
-                // A copy would double the memory of a large message.
-                std::mem::take(&mut batch.records).into_vec()
-            } else {
-                batch.records[ranges[slot].clone()].to_vec()
-            };
+            let record = &buffer[*padding..][ranges[slot].clone()];
+            let record = SharedBytes::within(buffer.clone(), record).expect("it is in its buffer");
             Some(PortableCopy {
-                head: batch.heads[slot].clone(),
-                record: record.into(),
+                head: heads[slot].clone(),
+                record: PortableRecord::Shared(record),
             })
         };
-        let mut portable = |command| match command {
+        let portable = |command| match command {
             Command::Publish {
                 token,
                 omits_confirm: false,
@@ -88,6 +134,7 @@ impl CommandBatch {
         &mut self,
         commands: Vec<(SessionId, PortableCommand<'_>)>,
     ) -> Result<(), Undecodable> {
+        self.reserve_for(&commands);
         for (session, command) in commands {
             match command {
                 PortableCommand::Publish {
@@ -101,6 +148,36 @@ impl CommandBatch {
         match self.transaction_start {
             None => Ok(()),
             Some(_) => Err(Undecodable("transaction")),
+        }
+    }
+
+    /// A growing batch would be copied again and again. A transaction begins another one.
+    fn reserve_for(&mut self, commands: &[(SessionId, PortableCommand<'_>)]) {
+        self.commands.reserve(commands.len());
+        let mut sizes = PerShard::<BatchSize>::default();
+        for (_, command) in commands {
+            let by_shard = match command {
+                PortableCommand::Publish {
+                    logged, volatile, ..
+                } => [logged, volatile],
+                PortableCommand::Other(Command::Begin | Command::BeginTooLarge) => break,
+                PortableCommand::Other(_) => continue,
+            };
+            for (shard, copy) in ShardId::ALL.into_iter().zip(by_shard) {
+                let size = &mut sizes[shard];
+                if let Some(copy) = copy
+                    && size.messages < MessageBatch::MESSAGES_MAX
+                    && size.record_bytes < MessageBatch::BYTES_MAX
+                {
+                    size.messages += 1;
+                    size.record_bytes += copy.record.len();
+                }
+            }
+        }
+        for shard in ShardId::ALL {
+            if sizes[shard].messages > 0 {
+                self.batches[shard].push(MessageBatch::with_space(sizes[shard]));
+            }
         }
     }
 
@@ -137,7 +214,7 @@ impl CommandBatch {
             let destinations = head.destinations.as_slice();
             if head.size as usize != record.len()
                 || destinations.iter().any(|it| it.shard() != shard)
-                || Record::decode(&record).is_err()
+                || matches!(record, PortableRecord::Received(it) if Record::decode(it).is_err())
             {
                 return Err(Undecodable("publish"));
             }

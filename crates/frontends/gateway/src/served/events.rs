@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use broker::event::{Event, Records};
@@ -26,6 +27,8 @@ pub struct ServedEvents {
     copies: Vec<u8>,
     /// Events are handled in order, so each search begins at the record that was found last.
     last_found: Cell<usize>,
+    /// The records that did not come with [`ServedEvents::push`].
+    added: BTreeMap<MessageRef, SharedBytes>,
     output: Vec<(SessionId, usize)>,
 }
 
@@ -64,6 +67,33 @@ pub fn output_of<'r>(
 }
 
 impl ServedEvents {
+    pub fn with_space(events: usize) -> ServedEvents {
+        ServedEvents {
+            events: Vec::with_capacity(events),
+            records: Vec::with_capacity(events),
+            ..ServedEvents::default()
+        }
+    }
+
+    /// Events whose output the core has counted already. The records that they name must be
+    /// [added](ServedEvents::add_records).
+    pub fn counted(events: Vec<Event>, output: Vec<(SessionId, usize)>) -> ServedEvents {
+        ServedEvents {
+            events,
+            output,
+            ..ServedEvents::default()
+        }
+    }
+
+    pub fn add_records(&mut self, records: impl IntoIterator<Item = (MessageRef, SharedBytes)>) {
+        self.added.append(&mut records.into_iter().collect());
+    }
+
+    /// `keep` may also replace an event.
+    pub fn retain(&mut self, keep: impl FnMut(&mut Event) -> bool) {
+        self.events.retain_mut(keep);
+    }
+
     pub fn is_empty(&self) -> bool {
         self.events.is_empty()
     }
@@ -91,10 +121,7 @@ impl ServedEvents {
         let Some((message, record, bytes)) = found else {
             return 0;
         };
-        match self.output.last_mut() {
-            Some((last, sum)) if *last == session => *sum += bytes,
-            Some(_) | None => self.output.push((session, bytes)),
-        }
+        self.expect_output(session, bytes);
         self.keep(message, record, stored);
         if let Some(converted) = stored.converted(message, session)
             && let Some(kept) = self.records.last_mut().filter(|it| it.converted.is_none())
@@ -124,14 +151,17 @@ impl ServedEvents {
         });
     }
 
-    /// All that [`ServedEvents::push`] has returned. A session can have several entries.
+    /// What the core has counted for these events. A session can have several entries.
     pub fn expected_output(&self) -> &[(SessionId, usize)] {
         &self.output
     }
 
-    /// A core in another process has counted this instead.
-    pub fn set_expected_output(&mut self, output: Vec<(SessionId, usize)>) {
-        self.output = output;
+    /// For an event whose record the worker has itself.
+    pub fn expect_output(&mut self, session: SessionId, bytes: usize) {
+        match self.output.last_mut() {
+            Some((last, sum)) if *last == session => *sum += bytes,
+            Some(_) | None => self.output.push((session, bytes)),
+        }
     }
 
     fn find(&self, message: MessageRef) -> Option<&ServedRecord> {
@@ -145,6 +175,9 @@ impl ServedEvents {
 
 impl Records for ServedEvents {
     fn record(&self, message: MessageRef) -> Option<&[u8]> {
+        if let Some(added) = self.added.get(&message) {
+            return Some(added);
+        }
         Some(match &self.find(message)?.bytes {
             RecordBytes::Shared(bytes) => bytes,
             RecordBytes::Copied(range) => &self.copies[range.clone()],
@@ -152,6 +185,9 @@ impl Records for ServedEvents {
     }
 
     fn share(&self, message: MessageRef, part: &[u8]) -> Option<SharedBytes> {
+        if let Some(added) = self.added.get(&message) {
+            return added.share(part);
+        }
         let found = self.find(message)?;
         let stored = match &found.bytes {
             RecordBytes::Shared(bytes) => bytes.share(part),
@@ -162,6 +198,9 @@ impl Records for ServedEvents {
 
     /// All receivers of one worker have the same protocol.
     fn converted(&self, message: MessageRef, _receiver: SessionId) -> Option<&dyn Any> {
+        if self.added.contains_key(&message) {
+            return None;
+        }
         Some(self.find(message)?.converted.as_deref()?)
     }
 

@@ -8,7 +8,7 @@ use broker::node::Node;
 use broker::topology::TopologyExport;
 
 use super::{GrantedLease, TopologyNews, TopologyRequest, UrgentNews};
-use crate::frame::{CoreNews, ToWorker};
+use crate::frame::{CoreNews, ToWorker, WorkerFrame};
 
 /// A slice of the whole topology ends with the fact that exceeds this.
 const SLICE_BYTES: usize = 128 << 10;
@@ -36,13 +36,13 @@ enum GapStage {
     Answered,
 }
 
-fn send(frames: &mut Vec<Vec<u8>>, changed: Index, news: CoreNews<'_>) {
-    frames.push(ToWorker { changed, news }.encode());
+fn send(frames: &mut Vec<WorkerFrame>, changed: Index, news: CoreNews<'_>) {
+    frames.push(ToWorker { changed, news }.encode().into());
 }
 
 impl TopologyFeed {
     /// Its first frame tells the worker that there is a feed.
-    pub fn begin(node: &Node, lease: GrantedLease, frames: &mut Vec<Vec<u8>>) -> TopologyFeed {
+    pub fn begin(node: &Node, lease: GrantedLease, frames: &mut Vec<WorkerFrame>) -> TopologyFeed {
         let (through, changes) = (node.applied(), Vec::new());
         let news = TopologyNews::Changes { through, changes };
         send(frames, node.last_change(), CoreNews::Topology(news));
@@ -91,13 +91,13 @@ impl TopologyFeed {
     }
 
     /// Must follow each step, before its events are sent.
-    pub fn follow_step(&mut self, node: &Node, frames: &mut Vec<Vec<u8>>) {
+    pub fn follow_step(&mut self, node: &Node, frames: &mut Vec<WorkerFrame>) {
         if node.last_change() > self.through {
             self.send_changes(node, frames);
         }
     }
 
-    fn send_changes(&mut self, node: &Node, frames: &mut Vec<Vec<u8>>) {
+    fn send_changes(&mut self, node: &Node, frames: &mut Vec<WorkerFrame>) {
         let through = node.applied();
         let sent = std::mem::replace(&mut self.through, through);
         // Without them, the worker must wait for its own node.
@@ -115,7 +115,7 @@ impl TopologyFeed {
         node: &Node,
         may_grant: bool,
         (timeout, now): (Duration, Duration),
-        frames: &mut Vec<Vec<u8>>,
+        frames: &mut Vec<WorkerFrame>,
     ) {
         let gap = self.fill_gap(node);
         self.lease.advance(node.is_change_held(), now);

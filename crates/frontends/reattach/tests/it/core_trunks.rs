@@ -4,7 +4,7 @@ use broker::bytes::Undecodable;
 use broker::id::SessionId;
 use broker::node::{Node, NodeConfig};
 use reattach::CoreTrunks;
-use reattach::frame::{CoreNews, ToCore, ToWorker, VERSION};
+use reattach::frame::{CoreNews, Frame, ToCore, ToWorker, VERSION};
 
 use crate::samples::*;
 
@@ -35,9 +35,9 @@ fn a_trunk_that_breaks_the_rules_is_ended() {
     ];
     let mut trunks = CoreTrunks::new(&node, SessionId(1), (T, T), Duration::ZERO);
     for (id, (frame, damage)) in (0..).zip(cases) {
-        trunks.receive(id, frame);
+        trunks.receive(id, frame.into());
         while trunks.next_batch(&node, Duration::ZERO).is_some() {}
-        let frames = trunks.take_frames(id);
+        let frames = Vec::from_iter(trunks.take_frames(id).into_iter().map(Frame::into_bytes));
         let news = Vec::from_iter(frames.iter().map(|it| ToWorker::decode(it).unwrap().news));
         assert_eq!(
             (news, trunks.damage(id)),

@@ -8,7 +8,7 @@ use broker::message_group::InMessageGroup;
 use broker::refusal::Refusal;
 use broker::topology::{QueueSpec, TopologyChange};
 use broker::workers::{PublishNotes, Unstored};
-use reattach::frame::{CoreNews, Step, ToCore, ToWorker};
+use reattach::frame::{CoreNews, Frame, FrameForm, Step, ToCore, ToWorker};
 use reattach::{LinkNotice, WorkerLink};
 
 use crate::samples::*;
@@ -18,8 +18,12 @@ const UNCONFIRMED: Token = Token(0);
 
 fn tell(link: &mut WorkerLink, news: CoreNews<'_>) -> Vec<LinkNotice> {
     let changed = Index(0);
-    link.receive(ToWorker { changed, news }.encode(), NOW);
+    link.receive(ToWorker { changed, news }.encode().into(), NOW);
     Vec::from_iter(std::iter::from_fn(|| link.next_notice(NOW)))
+}
+
+fn frames(link: &mut WorkerLink) -> Vec<Vec<u8>> {
+    Vec::from_iter(link.take_frames(NOW).into_iter().map(Frame::into_bytes))
 }
 
 fn open(link: &mut WorkerLink, notes: PublishNotes) -> Vec<LinkNotice> {
@@ -46,7 +50,7 @@ fn events(events: Vec<Event>) -> CoreNews<'static> {
 
 fn registered() -> WorkerLink {
     let mut link = WorkerLink::new(1, (T, 3 * T), |token| token != UNCONFIRMED, empty_node());
-    link.begin_trunk(Vec::new());
+    link.begin_trunk(FrameForm::Bytes, Vec::new());
     link.take_frames(NOW);
     open(&mut link, PublishNotes::default());
     link
@@ -56,7 +60,7 @@ fn send(link: &mut WorkerLink, command: Command) -> Vec<Vec<u8>> {
     let mut batch = CommandBatch::default();
     batch.push(SESSION, command);
     link.submit(batch);
-    link.take_frames(NOW)
+    frames(link)
 }
 
 fn consuming(credit: u32, deliveries: impl Iterator<Item = Delivery>) -> WorkerLink {
@@ -75,8 +79,8 @@ fn consuming(credit: u32, deliveries: impl Iterator<Item = Delivery>) -> WorkerL
 /// Returns the frames behind the hello.
 fn reattach(link: &mut WorkerLink) -> Vec<Vec<u8>> {
     link.lose_trunk(NOW);
-    link.begin_trunk(Vec::new());
-    link.take_frames(NOW).split_off(1)
+    link.begin_trunk(FrameForm::Bytes, Vec::new());
+    frames(link).split_off(1)
 }
 
 #[test]
@@ -126,7 +130,7 @@ fn publishes_are_answered_from_the_notes_or_sent_again_without_volatile_queues()
     });
     let expected = ["1 stored", "2 refused", "3 returns body 3", "4 stored"];
     assert_eq!(Vec::from_iter(shown), expected);
-    let frames = link.take_frames(NOW);
+    let frames = frames(&mut link);
     let Ok(ToCore::Commands {
         numbered: 3,
         commands,
@@ -214,7 +218,7 @@ fn a_drain_waits_for_a_purge_and_keeps_the_next_one() {
             result,
         }]),
     );
-    assert_eq!(link.take_frames(NOW), [ToCore::Drained.encode()]);
+    assert_eq!(frames(&mut link), [ToCore::Drained.encode()]);
     reattach(&mut link);
     assert!(open(&mut link, PublishNotes::default()).is_empty());
     assert_eq!(link.take_frames(NOW).len(), 1);
@@ -236,7 +240,7 @@ fn a_series_of_declarations_is_repeated_until_it_is_answered() {
     send(&mut link, series.clone());
     reattach(&mut link);
     assert!(open(&mut link, PublishNotes::default()).is_empty());
-    let frames = link.take_frames(NOW);
+    let frames = frames(&mut link);
     let Ok(ToCore::Commands { commands, .. }) = ToCore::decode(&frames[0]) else {
         panic!("nothing is sent again");
     };
@@ -289,7 +293,7 @@ fn a_worker_ends_without_a_lead_or_behind_it() {
         (4 * T, "this node has no leader")
     );
     let (mut link, changed, news) = (registered(), Index(1), events(Vec::new()));
-    link.receive(ToWorker { changed, news }.encode(), T);
+    link.receive(ToWorker { changed, news }.encode().into(), T);
     let expected = (3 * T, "this node is too far behind its leader");
     assert_eq!(reason_at_deadline(&mut link), expected);
 }
@@ -319,7 +323,7 @@ fn a_refused_publish_is_sent_again_unless_its_client_was_told() {
     tell(&mut link, events(tokens[1..].iter().map(refusal).collect()));
     reattach(&mut link);
     open(&mut link, PublishNotes::default());
-    let frames = link.take_frames(NOW);
+    let frames = frames(&mut link);
     let is_unconfirmed = |it: &_| {
         matches!(
             it,
@@ -375,5 +379,31 @@ fn a_stop_dismisses_only_the_sessions_of_its_worker() {
     }
     link.submit(batch);
     let expected = [Command::Pause, unrouted, Command::Dismiss, end].map(PortableCommand::Other);
-    assert_eq!(commands_of(&link.take_frames(NOW)), expected);
+    assert_eq!(commands_of(&frames(&mut link)), expected);
+}
+
+#[test]
+fn a_value_shares_the_records_of_its_batch_and_is_repeated_as_bytes() {
+    let (mut link, mut batch) = (registered(), CommandBatch::default());
+    link.lose_trunk(NOW);
+    link.begin_trunk(FrameForm::Values, Vec::new());
+    open(&mut link, PublishNotes::default());
+    (1..=2).for_each(|token| publish(&mut batch, token, &[LOGGED], b"body"));
+    link.submit(batch);
+    let Some(Frame::Value(sent)) = link.take_frames(NOW).pop() else {
+        panic!("the commands are encoded");
+    };
+    let ToCore::Commands { commands, .. } = &*sent else {
+        panic!("nothing is sent");
+    };
+    let places = Vec::from_iter(commands.iter().map(|(_, command)| match command {
+        PortableCommand::Publish {
+            logged: Some(copy), ..
+        } => copy.record.as_ptr_range(),
+        other => panic!("{other:?}"),
+    }));
+    assert_eq!(places[0].end, places[1].start);
+    reattach(&mut link);
+    open(&mut link, PublishNotes::default());
+    assert_eq!(frames(&mut link), [sent.encode()]);
 }

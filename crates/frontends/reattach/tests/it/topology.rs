@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use broker::id::{Durability, Index, QueueId, ShardId};
 use broker::topology::{LoggedChange, QueueSpec, Topology, TopologyFact};
-use reattach::frame::{CoreNews, ToCore, ToWorker};
+use reattach::frame::{CoreNews, FrameForm, ToCore, ToWorker};
 use reattach::topology::{NodeTopology, TopologyNews, TopologyRequest, UrgentNews};
 use reattach::{LAGGING, LinkNotice, WorkerLink};
 
@@ -35,7 +35,7 @@ impl Follower {
     fn new() -> Follower {
         let node = empty_node();
         let mut link = WorkerLink::new(1, (T, 3 * T), |_| true, node.clone());
-        link.begin_trunk(Vec::new());
+        link.begin_trunk(FrameForm::Bytes, Vec::new());
         let mut follower = Follower { node, link };
         let (registration, notes) = (REGISTRATION, Default::default());
         follower.tell(
@@ -52,7 +52,8 @@ impl Follower {
 
     fn tell(&mut self, changed: u64, news: CoreNews<'_>) {
         let changed = Index(changed);
-        self.link.receive(ToWorker { changed, news }.encode(), NOW);
+        self.link
+            .receive(ToWorker { changed, news }.encode().into(), NOW);
         while self.link.next_notice(NOW).is_some() {}
     }
 
@@ -79,10 +80,12 @@ impl Follower {
 
     fn requests(&mut self, now: Duration) -> Vec<TopologyRequest> {
         let frames = self.link.take_frames(now);
-        let requests = frames.iter().filter_map(|it| match ToCore::decode(it) {
-            Ok(ToCore::Topology(request)) => Some(request),
-            _ => None,
-        });
+        let requests = frames
+            .into_iter()
+            .filter_map(|it| match ToCore::decode(&it.into_bytes()) {
+                Ok(ToCore::Topology(request)) => Some(request),
+                _ => None,
+            });
         requests.collect()
     }
 

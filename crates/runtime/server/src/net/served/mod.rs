@@ -27,7 +27,7 @@
 //! | between them | when | the connections |
 //! |---|---|---|
 //! | a [queue] of values | on a node without reattaching | end with the lead |
-//! | the frames of [`reattach`], with its journal | on a member of a cluster | outlast the lead |
+//! | the frames of [`reattach`], with its journal; as values within the leader | on a member of a cluster | outlast the lead |
 //!
 //! Invariants:
 //! - The report of a closed connection follows its last command.

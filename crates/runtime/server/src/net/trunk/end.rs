@@ -75,7 +75,7 @@ impl TrunkEnd {
 impl TrunkState {
     pub fn send(&mut self, id: CarriedId, frame: TrunkFrame<'_>) {
         self.weight += match &frame {
-            TrunkFrame::Data(bytes) | TrunkFrame::LastPart(bytes) => bytes.len(),
+            TrunkFrame::Data(bytes) => bytes.len(),
             TrunkFrame::Credit { bytes, .. } => *bytes as usize,
             _ => 0,
         };

@@ -56,13 +56,13 @@ impl PartsOutput {
         self.frames.is_empty()
     }
 
-    pub fn extend(&mut self, frames: Vec<Vec<u8>>) {
+    pub fn extend(&mut self, frames: impl IntoIterator<Item = Vec<u8>>) {
         self.frames.extend(frames);
     }
 
     /// For a queue within the process.
-    pub fn take_whole(&mut self) -> impl Iterator<Item = TrunkFrame<'static>> {
-        (self.frames.drain(..)).map(|it| TrunkFrame::LastPart(it.into()))
+    pub fn take_whole(&mut self) -> impl Iterator<Item = Vec<u8>> {
+        self.frames.drain(..)
     }
 
     /// Leaves half of a batch to the carried clients.

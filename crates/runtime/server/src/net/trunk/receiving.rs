@@ -37,9 +37,8 @@ pub(crate) trait TrunkInput: TableOwner {
     fn take_report(&mut self, worker: usize, end: &TrunkEnd, report: WorkerReport) {
         let table = self.table();
         match report {
-            WorkerReport::Frame(attempt, part) if part.is_part() => {
-                let taken = (table.hosts).receive(end, || HostHome::Own(worker), attempt, part);
-                taken.expect("the own workers keep the rules");
+            WorkerReport::Reattach(attempt, frame) => {
+                (table.hosts).receive(end, || HostHome::Own(worker), attempt, frame);
             }
             WorkerReport::Frame(id, frame) => {
                 let taken = match table.releasing.get_mut(&id) {
@@ -105,7 +104,11 @@ pub(crate) trait TrunkInput: TableOwner {
                 }
                 TrunkFrame::Open(header) => offers.push((id, header.into_owned())),
                 part if part.is_part() => {
-                    (table.hosts).receive(end, || HostHome::Member(from.clone()), id, part)?;
+                    let whole = end.state().input.add(id, part)?;
+                    if let Some(frame) = whole {
+                        let home = || HostHome::Member(from.clone());
+                        table.hosts.receive(end, home, id, frame.into());
+                    }
                 }
                 frame => table.take_frame(end, id, frame)?,
             }

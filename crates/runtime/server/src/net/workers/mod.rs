@@ -51,6 +51,7 @@ use mio::unix::SourceFd;
 use mio::{Interest, Poll, Registry, Waker};
 use reattach::TrunkId;
 use reattach::clients::ClientReport;
+use reattach::frame::{CoreFrame, WorkerFrame};
 
 use crate::net::connection::Connection;
 use crate::net::connection_table::ConnectionSlot;
@@ -60,6 +61,7 @@ use crate::net::splices::Splices;
 use crate::net::trunk::end::{TrunkBatch, TrunkEnd};
 use crate::net::trunk::frame::{CarriedId, TrunkFrame};
 use crate::net::trunk::link::TrunkLink;
+use crate::net::trunk::parts::Attempt;
 use crate::nodes::relay::ClusterTimeouts;
 use crate::reactor::INLINE_WORKER;
 use inbox::Inbox;
@@ -97,6 +99,8 @@ pub(crate) enum WorkerOrder {
     /// Data, with the bodies that belong between its bytes.
     Output(CarriedId, Vec<u8>, Option<Box<Splices>>),
     Host(HostOrder),
+    /// For a host that reattaches. An empty frame ends that attempt.
+    Reattach(Attempt, WorkerFrame),
     /// Gives the socket back.
     Release(CarriedId),
     /// A link to the leader, for a new trunk or a silent one.
@@ -117,6 +121,8 @@ pub(crate) enum WorkerOrder {
 
 pub(crate) enum WorkerReport {
     Frame(CarriedId, TrunkFrame<'static>),
+    /// From a host that reattaches. An empty frame ends that attempt.
+    Reattach(Attempt, CoreFrame),
     /// An empty buffer for output.
     Spare(Vec<u8>),
     /// `None` if the worker has given it up.

@@ -8,32 +8,57 @@ use broker::command_batch::CommandBatch;
 use broker::id::SessionId;
 use broker::node::Node;
 use reattach::clients::ClientReport;
+use reattach::frame::{CoreFrame, Frame, WorkerFrame};
 use reattach::{CoreTrunks, TrunkId};
 
 use super::{HostHome, HostLink, HostReadiness, Hosts};
 use crate::net::trunk::end::{TrunkBatch, TrunkEnd};
-use crate::net::trunk::frame::{DamagedTrunkFrame, TrunkFrame};
+use crate::net::trunk::frame::TrunkFrame;
 use crate::net::trunk::members::MemberTrunks;
 use crate::net::trunk::parts::{Attempt, PartsOutput};
+use crate::net::workers::WorkerOrder;
 
 pub(super) struct FrameLink {
     attempt: Attempt,
-    early: Vec<Vec<u8>>,
+    early: Vec<CoreFrame>,
     output: PartsOutput,
 }
 
 impl FrameLink {
-    pub fn send(&mut self, frames: Vec<Vec<u8>>, way: &TrunkEnd) {
-        self.output.extend(frames);
+    /// Ends the attempt at once, even if the batch is full.
+    fn decline(&self, way: &TrunkEnd) {
+        let way = &mut *way.state();
+        match &mut way.batch {
+            TrunkBatch::Bytes(batch) => {
+                TrunkFrame::LastPart(Vec::new().into()).encode(self.attempt, batch);
+            }
+            TrunkBatch::Orders(orders) => {
+                orders.push(WorkerOrder::Reattach(self.attempt, Vec::new().into()));
+            }
+        }
+    }
+
+    pub fn send(&mut self, frames: Vec<WorkerFrame>, way: &TrunkEnd) {
         let way = &mut *way.state();
         match &mut way.batch {
             TrunkBatch::Bytes(batch) => {
                 let before = batch.len();
+                self.output
+                    .extend(frames.into_iter().map(Frame::into_bytes));
                 self.output.write(self.attempt, batch);
                 way.weight += batch.len() - before;
             }
-            TrunkBatch::Orders(_) => {
-                (self.output.take_whole()).for_each(|it| way.send(self.attempt, it));
+            TrunkBatch::Orders(orders) => {
+                for frame in frames {
+                    way.weight += match &frame {
+                        Frame::Bytes(bytes) => bytes.len(),
+                        Frame::Value(step) => {
+                            let output = step.events.expected_output().iter();
+                            output.map(|(_, bytes)| bytes).sum::<usize>()
+                        }
+                    };
+                    orders.push(WorkerOrder::Reattach(self.attempt, frame));
+                }
             }
         }
     }
@@ -58,11 +83,8 @@ impl Hosts {
         way: &TrunkEnd,
         home: impl FnOnce() -> HostHome,
         attempt: Attempt,
-        part: TrunkFrame<'_>,
-    ) -> Result<(), DamagedTrunkFrame> {
-        let Some(frame) = way.state().input.add(attempt, part)? else {
-            return Ok(());
-        };
+        frame: CoreFrame,
+    ) {
         let known = way.state().attempt;
         let id = match known {
             Some((last, id)) if last == attempt => id,
@@ -79,14 +101,13 @@ impl Hosts {
             }
         };
         match self.hosts.get_mut(&id).map(|it| &mut it.link) {
-            Some(_) if frame.is_empty() => self.lost.push(id),
+            Some(_) if matches!(&frame, Frame::Bytes(it) if it.is_empty()) => self.lost.push(id),
             Some(HostLink::Frames(link)) => {
                 link.early.push(frame);
                 self.pass_early(id);
             }
             Some(HostLink::Queue(_)) | None => {}
         }
-        Ok(())
     }
 
     fn pass_early(&mut self, id: TrunkId) {
@@ -97,7 +118,7 @@ impl Hosts {
             return;
         };
         if self.declines {
-            (host.way).send(link.attempt, TrunkFrame::LastPart(Vec::new().into()));
+            link.decline(&host.way);
             self.hosts.remove(&id);
         } else if let Some(core) = &mut self.core {
             (link.early.drain(..)).for_each(|frame| core.receive(id, frame));

@@ -17,6 +17,7 @@ use gateway::frontend::Frontend;
 use gateway::report::ChurnCounters;
 use gateway::served::{FrontendSeed, LoopSeed, WorkerQuestion};
 use reattach::clients::{ClientEntry, ClientReport};
+use reattach::frame::{Frame, FrameForm, WorkerFrame};
 use reattach::topology::NodeTopology;
 use reattach::{LAGGING, WorkerLink};
 
@@ -246,26 +247,19 @@ impl Reattaching {
         own.is_urgent |= self.leaving.len() < before;
         self.link.set_has_clients(has_clients);
         let frames = self.link.take_frames(since_boot());
+        if self.is_at_own_lead() {
+            for frame in self.output.take_whole().map(Frame::Bytes).chain(frames) {
+                own.report(WorkerReport::Reattach(self.attempt, frame));
+            }
+            return;
+        }
+        let frames = Vec::from_iter(frames.into_iter().map(Frame::into_bytes));
         if has_clients {
-            self.count_relayed(frames.iter().map(Vec::len).sum());
+            self.counters.count(frames.iter().map(Vec::len).sum());
         }
         self.output.extend(frames);
-        match (self.way, trunk) {
-            (Some(LeadWay::Own(_)), _) => {
-                for frame in self.output.take_whole() {
-                    own.report(WorkerReport::Frame(self.attempt, frame));
-                }
-            }
-            (Some(LeadWay::Trunk(_)), Some(trunk)) => {
-                trunk.send_parts(self.attempt, &mut self.output);
-            }
-            _ => {}
-        }
-    }
-
-    fn count_relayed(&self, bytes: usize) {
-        if !self.is_at_own_lead() {
-            self.counters.count(bytes);
+        if let (Some(LeadWay::Trunk(_)), Some(trunk)) = (self.way, trunk) {
+            trunk.send_parts(self.attempt, &mut self.output);
         }
     }
 
@@ -337,29 +331,37 @@ impl Host {
         }
     }
 
-    pub fn receive(
+    pub fn receive_part(
         &mut self,
         attempt: Attempt,
         part: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
-        let CoreLink::Reattaching(own) = &mut self.link else {
-            return Ok(());
-        };
-        let frame = own.input.add(attempt, part)?;
-        match frame.filter(|_| attempt == own.attempt && own.is_linked()) {
-            Some(frame) if frame.is_empty() => {
-                own.link.end("the new leader serves all clients itself");
-                own.stage = AttemptStage::Declined;
-            }
-            Some(frame) => {
-                if !own.entries.is_empty() {
-                    own.count_relayed(frame.len());
-                }
-                own.link.receive(frame, since_boot());
-            }
-            None => {}
+        if let CoreLink::Reattaching(own) = &mut self.link
+            && let Some(frame) = own.input.add(attempt, part)?
+        {
+            self.receive(attempt, frame.into());
         }
         Ok(())
+    }
+
+    pub fn receive(&mut self, attempt: Attempt, frame: WorkerFrame) {
+        let CoreLink::Reattaching(own) = &mut self.link else {
+            return;
+        };
+        if attempt != own.attempt || !own.is_linked() {
+            return;
+        }
+        if let Frame::Bytes(bytes) = &frame {
+            if bytes.is_empty() {
+                own.link.end("the new leader serves all clients itself");
+                own.stage = AttemptStage::Declined;
+                return;
+            }
+            if !own.entries.is_empty() && !own.is_at_own_lead() {
+                own.counters.count(bytes.len());
+            }
+        }
+        own.link.receive(frame, since_boot());
     }
 
     /// The lead of another node has ended. It was silent from this time on.
@@ -392,7 +394,12 @@ impl Host {
             let is_restarted = !own.has_registered.load(Ordering::Relaxed);
             reports.extend(is_restarted.then_some(ClientReport::Restarted));
             reports.extend(self.lead.traces());
-            own.link.begin_trunk(reports);
+            let form = if own.is_at_own_lead() {
+                FrameForm::Values
+            } else {
+                FrameForm::Bytes
+            };
+            own.link.begin_trunk(form, reports);
         }
         has_changed
     }

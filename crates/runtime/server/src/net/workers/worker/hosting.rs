@@ -55,7 +55,7 @@ impl Worker {
         attempt: Attempt,
         part: TrunkFrame<'_>,
     ) -> Result<(), DamagedTrunkFrame> {
-        (self.host.as_mut()).map_or(Ok(()), |it| it.receive(attempt, part))
+        (self.host.as_mut()).map_or(Ok(()), |it| it.receive_part(attempt, part))
     }
 
     /// The part of a pass that follows the orders and the trunk's input.

@@ -40,8 +40,10 @@ impl Worker {
                 let client = CarriedClient::new(*connection, None, None);
                 self.add(id, client, ClientWay::Queue, place);
             }
-            WorkerOrder::Frame(attempt, part) if part.is_part() => {
-                (self.take_part(attempt, part)).expect("the own reactor keeps the rules");
+            WorkerOrder::Reattach(attempt, frame) => {
+                if let Some(host) = &mut self.host {
+                    host.receive(attempt, frame);
+                }
             }
             WorkerOrder::Host(order) => self.execute_for_host(order),
             WorkerOrder::Frame(id, frame) => {
