@@ -28,8 +28,8 @@ const SIGNAL_BYTES_MAX: usize = 2048;
 pub(crate) const NAME_BYTES_MAX: usize = 260;
 /// Precedes that field of a hello.
 const SEEN_PORT: u8 = 1;
-/// A decoder frees a larger buffer after its frame.
-const KEPT_BYTES_MAX: usize = 8 << 20;
+/// A decoder gives a larger frame away with its buffer, which saves a follower the copy into its log entry.
+const KEPT_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFrameKind {
@@ -113,7 +113,6 @@ impl LinkDecoder {
         }
         self.prefix_bytes = 0;
         if length > KEPT_BYTES_MAX {
-            // The buffer would not be used again, so the caller may keep it.
             return Ok(Some((kind, std::mem::take(&mut self.payload).into())));
         }
         Ok(Some((kind, Cow::Borrowed(&self.payload))))
@@ -128,9 +127,6 @@ impl LinkDecoder {
     pub(crate) fn release(&mut self) {
         if self.prefix_bytes == 0 {
             self.payload.clear();
-            if self.payload.capacity() > KEPT_BYTES_MAX {
-                self.payload = Vec::new();
-            }
         }
     }
 }
