@@ -15,6 +15,7 @@
   import OnDemand from './parts/OnDemand.svelte';
   import Preferences from './parts/Preferences.svelte';
   import Search from './parts/Search.svelte';
+  import Staleness from './parts/Staleness.svelte';
 
   /** Pages of RabbitMQ's console that are parts of others here. */
   const MOVED: Record<string, string> = {
@@ -112,6 +113,7 @@
       </footer>
     </aside>
     <main id="content" tabindex="-1">
+      <Staleness />
       {#key route.path.join('\n')}
         {#if page}
           {const { load, props } = page}

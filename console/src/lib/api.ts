@@ -1,5 +1,6 @@
 // Requests to the server. The page uses only its public API.
 
+import { isOfProxy, noteContact, OF_CHANGES, OF_READS, within } from './contact';
 import { parseAnswer } from './json';
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
@@ -19,6 +20,9 @@ export class RequestError extends Error {
 
 /** The server did not answer. */
 export const UNREACHABLE = 'unreachable';
+
+/** The server did not answer a change, which it may have made. */
+export const RESULT_UNKNOWN = 'result_unknown';
 
 /** It answers, but cannot serve: in a cluster, there is no leader. */
 export const UNAVAILABLE = 'service_unavailable';
@@ -60,20 +64,23 @@ export async function request<T>(
   body?: unknown,
   { signal, headers, onWarnings }: RequestOptions = {},
 ): Promise<T> {
-  if (method !== 'GET') await tokenKnown;
-  let response: Response;
-  try {
-    response = await fetch(`api${url}`, {
+  const isRead = method === 'GET';
+  if (!isRead) await tokenKnown;
+  const silence = new RequestError(0, isRead ? UNREACHABLE : RESULT_UNKNOWN, '');
+  const [response, text] = await within(isRead ? OF_READS : OF_CHANGES, async (givenUp) => {
+    const response = await fetch(`api${url}`, {
       method,
-      signal: signal ?? null,
+      signal: signal ? AbortSignal.any([signal, givenUp]) : givenUp,
       headers: { 'X-Troika-Token': token, ...headers },
       body: body instanceof Blob ? body : (JSON.stringify(body) ?? null),
     });
-  } catch (error) {
-    if (signal?.aborted) throw error;
-    throw new RequestError(0, UNREACHABLE, '');
-  }
-  const text = await response.text();
+    return [response, await response.text()] as const;
+  }).catch((error: unknown) => {
+    throw signal?.aborted ? error : silence;
+  });
+  // The server's own errors are JSON.
+  if (isOfProxy(response.status) && !text.startsWith('{"error"')) throw silence;
+  noteContact();
   if (response.ok) {
     onWarnings?.(response.headers.get('Warning')?.match(/(?<=299 - ")[^"]*/g) ?? []);
     return (text === '' ? undefined : parseAnswer(text)) as T;

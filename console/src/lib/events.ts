@@ -3,8 +3,11 @@
 // It is no `EventSource`, because that cannot say that the console asks for passwords itself.
 
 import { openStream } from './api';
+import { noteContact } from './contact';
 
 const RETRY_MS = 3000;
+/** The server sends an event at least every six seconds. Without one, the listeners find out why. */
+const QUIET_MS_MAX = 6500;
 /** A page needs less to lead to another one. */
 const LEAVING_MS = 50;
 
@@ -13,8 +16,15 @@ let stream: AbortController | undefined;
 /** The number of changes that news wait for, and whether there are any. */
 let changes = 0;
 let hasWaiting = false;
+let quiet: ReturnType<typeof setTimeout> | undefined;
+
+function expectNews(): void {
+  clearTimeout(quiet);
+  if (stream) quiet = setTimeout(tell, QUIET_MS_MAX);
+}
 
 function tell(): void {
+  expectNews();
   if (changes > 0) {
     hasWaiting = true;
     return;
@@ -41,7 +51,10 @@ async function listen(signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
       const reader = await openStream('/troika/events', signal);
-      while (!(await reader.read()).done) tell();
+      while (!(await reader.read()).done) {
+        noteContact();
+        tell();
+      }
     } catch {
       // The listeners find out why, and show it.
     }
@@ -56,9 +69,11 @@ function update(): void {
   if (isNeeded && !stream) {
     stream = new AbortController();
     void listen(stream.signal);
+    expectNews();
   } else if (!isNeeded && stream) {
     stream.abort();
     stream = undefined;
+    clearTimeout(quiet);
   }
 }
 

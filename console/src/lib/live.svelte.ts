@@ -1,13 +1,30 @@
 // Data that is loaded again and again, while the page is seen.
 
+import { SvelteMap } from 'svelte/reactivity';
+
 import { RequestError } from './api';
 import { onNews } from './events';
+
+/** Data is stale if no answer has come for this long after a new request. */
+const OVERDUE_MS = 8000;
+
+/** When each was loaded. */
+const stale = new SvelteMap<object, number>();
+
+/** When the oldest data on the page was loaded, if any is out of date. */
+export const staleSince = (): number | undefined =>
+  stale.size > 0 ? Math.min(...stale.values()) : undefined;
 
 export class Live<T> {
   /** The last answer, also while a new one is on its way. */
   data = $state.raw<T | undefined>();
   error = $state.raw<RequestError | undefined>();
   reload: () => Promise<void> = async () => {};
+
+  /** It has data, but the last request has failed, or is overdue. */
+  get isStale(): boolean {
+    return stale.has(this);
+  }
 }
 
 type Load<T> = (signal: AbortSignal) => Promise<T>;
@@ -15,28 +32,37 @@ type Load<T> = (signal: AbortSignal) => Promise<T>;
 /** `repeat` loads for the first time, and arranges the other times until the signal ends it. */
 function loaded<T>(load: Load<T>, repeat: (run: () => Promise<void>, signal: AbortSignal) => void): Live<T> {
   const state = new Live<T>();
+  let loadedAt: number | undefined;
   $effect(() => {
     const ended = new AbortController();
     const { signal } = ended;
-    let newest = 0;
+    let [asked, answered] = [0, 0];
     const run = async () => {
-      const own = ++newest;
-      const isCurrent = () => !signal.aborted && own === newest;
+      const own = ++asked;
+      // An answer that takes longer than the pause between two events counts, too.
+      const isCurrent = () => !signal.aborted && own > answered;
+      const markStale = () => isCurrent() && loadedAt !== undefined && stale.set(state, loadedAt);
+      const overdue = setTimeout(markStale, OVERDUE_MS);
       try {
         const loaded = await load(signal);
         if (!isCurrent()) return;
-        state.data = loaded;
-        state.error = undefined;
+        [state.data, state.error, loadedAt] = [loaded, undefined, Date.now()];
+        stale.delete(state);
       } catch (error) {
         if (!isCurrent()) return;
         if (!(error instanceof RequestError)) throw error;
         state.error = error;
+        markStale();
+      } finally {
+        clearTimeout(overdue);
+        answered = Math.max(answered, own);
       }
     };
     state.reload = run;
     repeat(run, signal);
     return () => ended.abort();
   });
+  $effect(() => () => void stale.delete(state));
   return state;
 }
 

@@ -25,7 +25,7 @@
   const PAUSE_MS = 1000;
 
   const view = polled(loadCluster, PAUSE_MS);
-  const isStale = $derived(view.error !== undefined);
+  const isStale = $derived(view.isStale);
   let asked = $state.raw<{ action: 'lead' | 'replace' | 'forget'; member: MemberRow } | undefined>();
   const onclose = () => (asked = undefined);
 

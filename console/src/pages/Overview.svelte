@@ -2,7 +2,7 @@
 <script lang="ts">
   import { get } from '../lib/api';
   import { splitReady } from '../lib/backlog';
-  import { count, exactTime, rate, short } from '../lib/format';
+  import { count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import type { Overview } from '../lib/objects';
@@ -31,7 +31,7 @@
 
   const overview = live(async (signal) => {
     const loaded = await get<Overview>(`/overview?${range(seconds, steps.get(seconds)!)}`, signal);
-    return { ...loaded, time: Date.now(), ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
+    return { ...loaded, ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
   });
   const stats = $derived(overview.data?.message_stats);
   const unroutable = $derived(
@@ -87,7 +87,6 @@
     <TestMessage />
   {/if}
 
-  {#if overview.error}<p class="none">{t('overview.stale', { time: exactTime(overview.data.time) })}</p>{/if}
   <dl class="figures">
     <div>
       <dt>{t('rate.in')}</dt>

@@ -1,6 +1,13 @@
 <!-- What was refused, and by which rule: our words for the code, and the text of the server. -->
 <script lang="ts">
-  import { EXISTS, type RequestError, SIGN_ON_REFUSED, UNAVAILABLE, UNREACHABLE } from '../lib/api';
+  import {
+    EXISTS,
+    type RequestError,
+    RESULT_UNKNOWN,
+    SIGN_ON_REFUSED,
+    UNAVAILABLE,
+    UNREACHABLE,
+  } from '../lib/api';
   import { route, to } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { t, translated, type Word } from '../lib/words.svelte';
@@ -10,6 +17,7 @@
 
   const WORDS: Record<string, Word> = {
     [UNREACHABLE]: 'error.unreachable',
+    [RESULT_UNKNOWN]: 'error.result_unknown',
     [EXISTS]: 'error.exists',
     [SIGN_ON_REFUSED]: 'sign_on.failed',
     session_ended: 'error.session_ended',

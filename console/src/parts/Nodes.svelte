@@ -37,7 +37,7 @@
 {/snippet}
 
 {#if cluster.data || (cluster.data === null && measured.length > 0)}
-  <section class={['scroll', { stale: cluster.error }]} aria-label={t('nodes')}>
+  <section class={['scroll', { stale: cluster.isStale }]} aria-label={t('nodes')}>
     <table>
       <thead>
         <tr>

@@ -27,7 +27,7 @@
 {#if diagnosis.error}
   <!-- That the server does not answer, or has no leader, is shown by the page. The last verdict is out of date. -->
   {#if ![UNREACHABLE, UNAVAILABLE].includes(diagnosis.error.code)}<Failure error={diagnosis.error} />{/if}
-{:else if diagnosis.data}
+{:else if diagnosis.data && !diagnosis.isStale}
   {const { status, more_findings: others } = $derived(diagnosis.data)}
   <section class={['verdict', status]} aria-live="polite">
     <h2>

@@ -37,7 +37,7 @@ export const en = {
   'range.10min': 'Last 10 minutes',
   'range.1h': 'Last hour',
   'range.1d': 'Last day',
-  'overview.stale': 'These are the last known figures, from {time}.',
+  stale: 'This page is out of date: it shows what was known {age} ago, at {time}. It keeps trying to load.',
   'unit.day': 'd',
   'unit.hour': 'h',
   'unit.minute': 'min',
@@ -84,7 +84,9 @@ export const en = {
   'page.unknown': 'Page not found.',
 
   // Errors
-  'error.unreachable': 'The server is not responding. This page retries every few seconds.',
+  'error.unreachable': 'The server is not responding.',
+  'error.result_unknown':
+    'The server is not responding, so the result is unknown. Check it before you try again.',
   'error.chunk':
     'This part of the console could not be loaded. The server was upgraded, or is not responding.',
   loading: 'Loading…',

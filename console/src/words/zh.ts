@@ -39,7 +39,7 @@ export const zh: Record<keyof typeof en, string> = {
   'range.10min': '最近 10 分钟',
   'range.1h': '最近 1 小时',
   'range.1d': '最近 1 天',
-  'overview.stale': '以下是最后一次获取的数据，时间为 {time}。',
+  stale: '本页内容已过时：显示的是 {age}前（{time}）的状态。页面会继续尝试加载。',
   'unit.day': '天',
   'unit.hour': '小时',
   'unit.minute': '分钟',
@@ -86,7 +86,8 @@ export const zh: Record<keyof typeof en, string> = {
   'page.unknown': '没有此地址对应的页面。',
 
   // Errors
-  'error.unreachable': '服务器没有响应，页面会每隔几秒重试。',
+  'error.unreachable': '服务器没有响应。',
+  'error.result_unknown': '服务器没有响应，因此结果未知。请先确认结果，再重试。',
   'error.chunk': '无法加载控制台的这一部分。服务器已升级，或者没有响应。',
   loading: '正在加载…',
   reload: '重新加载',
