@@ -89,6 +89,13 @@ pub fn cluster(verb: ClusterVerb, server: &ServerOptions) -> Result<(), CommandF
         ClusterVerb::Lead { name } => ClusterCommand::Lead { member: name },
         ClusterVerb::ApplyConfig => ClusterCommand::ApplyConfig,
     };
+    let mut lead_change = Vec::new();
+    if let ClusterCommand::Lead { member } = &command
+        && let Ok(status) = server.ask(&ClusterStatus::question())
+        && status.result.leader.as_ref() != Some(member)
+    {
+        lead_change = status.result.outlook.lead_change;
+    }
     server.ask(&command.clone().question())?;
     if server.is_json() {
         print_json(&to_json(&command));
@@ -109,6 +116,9 @@ pub fn cluster(verb: ClusterVerb, server: &ServerOptions) -> Result<(), CommandF
         }
     } else if let ClusterCommand::Lead { member } = &command {
         say!("{member} leads the cluster");
+        for effect in lead_change {
+            say!("{}", effect.text());
+        }
     } else if command == ClusterCommand::ApplyConfig {
         say!("the shared settings of this node's file are in effect");
     }
@@ -192,6 +202,9 @@ pub fn print_cluster(status: &ClusterStatus) {
         }
         print_second_site(status);
         say!("next failure: {}", shown_text(&status.next_failure));
+        for step in &status.outlook.next_steps {
+            say!("advice: {}", step.text());
+        }
         print_machine_version(status);
     }
     for alarm in status

@@ -62,6 +62,9 @@ pub fn print_findings(diagnosis: &Diagnosis) {
         for remedy in finding.remedies.iter().flatten() {
             say!("  {}", remedy.advice());
         }
+        for step in &finding.next_steps {
+            say!("  {}", step.text());
+        }
         if let Some(remedy) = remedy(finding.code) {
             say!("  {remedy}");
         }
@@ -183,7 +186,6 @@ fn advice(finding: &Finding) -> Option<String> {
         [&finding.queue, &finding.group].map(|name| name.as_deref().unwrap_or_default());
     let about = |verb: &str, names: &[&str]| command_line(verb, names, &vhost);
     Some(match finding.code {
-        FindingCode::MemoryAlarm => "troika list queues --sort=-ready".to_owned(),
         FindingCode::DiskAlarm
         | FindingCode::DiskNearlyFull
         | FindingCode::PublishersSlowed
@@ -192,7 +194,7 @@ fn advice(finding: &Finding) -> Option<String> {
         FindingCode::CertificateBroken | FindingCode::CertificateExpires => {
             "troika list certificates".to_owned()
         }
-        FindingCode::BacklogBlocks => "troika memory".to_owned(),
+        FindingCode::MemoryAlarm | FindingCode::BacklogBlocks => "troika memory".to_owned(),
         FindingCode::Suspended => "troika rabbitmqctl resume_listeners".to_owned(),
         FindingCode::FrontendPanic => "troika log".to_owned(),
         FindingCode::PortTaken => "ss -ltnp".to_owned(),

@@ -73,7 +73,7 @@ fn node_cells(node: &NodeDisk) -> Vec<String> {
     cells
 }
 
-fn owner_cells(owner: &DiskOwner) -> Vec<String> {
+pub(super) fn owner_cells(owner: &DiskOwner) -> Vec<String> {
     vec![
         owner.kind.name().to_owned(),
         shown_or_dash(owner.vhost.as_ref()),

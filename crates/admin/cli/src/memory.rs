@@ -7,7 +7,7 @@ use terminal::say::say;
 use terminal::table::{row, table_below};
 
 use super::ServerOptions;
-use super::disk::size;
+use super::disk::{owner_cells, size};
 use super::output::{WatchOption, shown_or_dash, shown_text};
 use crate::failure::CommandFailure;
 
@@ -50,6 +50,17 @@ fn print_holders(holders: &MemoryHolders) {
     let process = holders.process_bytes.map_or("unknown".to_owned(), size);
     let limit = holders.limit_bytes.map_or("none".to_owned(), size);
     say!("process: {process}, limit: {limit}");
+    if let Some(alarm) = &holders.alarm {
+        say!("alarm: {}", shown_text(&alarm.text));
+        for step in &alarm.next_steps {
+            say!("advice: {}", step.text());
+        }
+    }
+    if !holders.queues.is_empty() {
+        let mut rows = vec![row(&["non-durable", "vhost", "name", "size"])];
+        rows.extend(holders.queues.iter().map(owner_cells));
+        table_below(&rows);
+    }
     for (title, list) in [
         ("kind", &holders.kinds),
         ("user", &holders.users),

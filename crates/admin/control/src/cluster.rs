@@ -1,8 +1,9 @@
 //! Operators' requests about the cluster, and what is wrong with it.
 
 use api::answer::{Finding, FindingCode};
-use api::cluster::{CONFIRMS_NOTHING, ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
+use api::cluster::{CONFIRMS_NOTHING, ClusterCommand, ClusterStatus, MemberRow};
 use api::json::to_json;
+use api::take_over::TakeOverAnswer;
 use config::NodeAddress;
 use serde_json::{Value, json};
 use server::logs::audit::AuditedAction;
@@ -39,7 +40,8 @@ pub(super) fn answer(
         }
         ClusterCommand::TakeOver { dry_run, voters } => {
             let report = server::nodes::affiliation::take_over(&state.handle, *dry_run, voters);
-            return report.map(|it| to_json(&it)).map_err(ControlError::Refused);
+            let report = report.map_err(ControlError::Refused)?;
+            return Ok(to_json(&TakeOverAnswer::from(report)));
         }
         ClusterCommand::ApplyConfig => match state.handle.role().leader() {
             Some(leader) => return Err(whose_file(leader)),
@@ -107,7 +109,10 @@ pub(super) fn outage(status: &ClusterStatus, role: &NodeRole) -> Option<Finding>
         text.extend(status.progress.iter().map(|why| format!(": {why}")));
         Some(text)
     })?;
-    Some(Finding::new(FindingCode::NoLeader, text))
+    Some(Finding {
+        next_steps: status.outlook.next_steps.clone(),
+        ..Finding::new(FindingCode::NoLeader, text)
+    })
 }
 
 /// What makes the cluster less safe.
@@ -121,9 +126,9 @@ pub(super) fn warnings(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
         since_ms: (member.silent_ms).map(|ms| Some(now_ms.saturating_sub(ms))),
         ..about(member, FindingCode::MemberAbsent, "is not connected")
     });
-    // Only the leader knows how far the others are.
-    let leads = status.role == ClusterRole::Leader;
-    let behind = status.others().filter(|it| leads && it.falls_behind());
+    let knows_lags = status.is_leaders_view();
+    let behind = status.members.iter();
+    let behind = behind.filter(|it| knows_lags && it.falls_behind());
     let behind = behind.map(|member| {
         let why = member.lag_reason.as_deref().unwrap_or_default();
         about(member, FindingCode::MemberLags, &format!("lags: {why}"))
@@ -135,19 +140,25 @@ pub(super) fn warnings(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     let alarms = status.alarms.iter();
     let alarms = alarms.filter(|alarm| status.progress.as_ref() != Some(alarm));
     let alarms = alarms.map(|text| Finding::new(FindingCode::ClusterAtRisk, text.clone()));
-    let stopped = (leads && status.lacks_storing_majority())
+    let stopped = (knows_lags && status.lacks_storing_majority())
         .then(|| Finding::new(FindingCode::ClusterAtRisk, CONFIRMS_NOTHING.to_owned()));
     let of_members = stopped.into_iter().chain(absent).chain(behind).chain(short);
     // Then an alarm says so.
-    match status.publishers_blocked {
-        true => alarms.chain(of_members).collect(),
-        false => of_members.chain(alarms).collect(),
+    let mut found: Vec<_> = if status.publishers_blocked {
+        alarms.chain(of_members).collect()
+    } else {
+        of_members.chain(alarms).collect()
+    };
+    // The steps are about the whole cluster, so only its first finding has them.
+    if let Some(first) = found.first_mut().filter(|_| status.outage().is_none()) {
+        first.next_steps.clone_from(&status.outlook.next_steps);
     }
+    found
 }
 
 #[cfg(test)]
 mod tests {
-    use api::cluster::LagCode;
+    use api::cluster::{ClusterRole, LagCode};
 
     use super::*;
 

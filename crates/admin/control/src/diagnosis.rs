@@ -39,8 +39,9 @@ use server::net::tls::ServerTls;
 
 use super::{cluster, lists};
 use crate::damage;
-use crate::disk::{self, findings};
+use crate::disk::{self, findings, owners};
 use crate::error::ControlError;
+use crate::memory;
 use crate::queries;
 use crate::rabbitmq::objects::milliseconds;
 use crate::service::ControlState;
@@ -249,27 +250,13 @@ fn blocked(
     let since = |since: Option<Instant>| since.map(milliseconds);
     let size = |bytes: Option<u64>| bytes.map_or("an unknown size".to_owned(), megabytes);
     let mut found = Vec::new();
-    let role = handle.role();
-    // In a cluster, the alarms of other members block publishers, too. They have findings of their own.
-    let is_own = |since: Option<Instant>| role == NodeRole::Single || since.is_some();
-    let (effect, harm) = match role.serves() {
+    let (effect, harm) = match handle.role().serves() {
         true => ("publishers are blocked by", Harm::ClientsBlocked),
         false => ("this node has", Harm::PublishersAtRisk),
     };
-    if overview.alarms.memory && is_own(overview.alarms_since.memory) {
-        let (used, limit) = (usage.resident_bytes, limits.memory_max());
-        let text = format!(
-            "{effect} the memory alarm: the server uses {}, \
-             limits.memory_bytes is {}",
-            size(used),
-            size(limit)
-        );
-        found.push(Finding {
-            since_ms: Some(since(overview.alarms_since.memory)),
-            used_bytes: Some(used),
-            limit_bytes: Some(limit),
-            ..Finding::new(FindingCode::MemoryAlarm, text)
-        });
+    // In a cluster, the alarms of other members block publishers, too. They have findings of their own.
+    if overview.own_alarms().memory {
+        found.extend(memory::alarm(handle, &owners::largest_in_memory(handle)?)?);
     }
     if overview.own_alarms().disk {
         let (free, limit) = (usage.disk_free_bytes(), limits.disk_free_bytes);
@@ -287,7 +274,7 @@ fn blocked(
             limit_bytes: Some(Some(limit)),
             ..Finding::new(FindingCode::DiskAlarm, text)
         };
-        found.push(findings::explained(alarm, disk, handle)?);
+        found.push(findings::explained_alarm(alarm, disk, handle)?);
     }
     if let Some(stall) = queries::disk_stall(handle)? {
         let text = format!(

@@ -3,16 +3,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::answer::{HeldMemory, HoldingConnection, MemoryHolders, MemoryOfNodes, NodeMemory};
+use api::advice::NextStep;
+use api::answer::{
+    DiskOwner, Finding, FindingCode, HeldMemory, HoldingConnection, MemoryHolders, MemoryOfNodes,
+    NodeMemory,
+};
 use api::cluster::SilentMember;
 use api::question;
 use broker::id::SessionId;
 use broker::memory::ConnectionMemory;
 use broker::topology::{Topology, outside_user_parts};
+use engine::megabytes;
 use gateway::frontend::Protocol;
 use server::mailbox::{ControlHandle, LoopEnded};
 
+use crate::disk::findings::{NAMED_MAX, name_owners};
+use crate::disk::owners;
 use crate::queries::{ConnectionDetails, connection_at};
+use crate::rabbitmq::objects::milliseconds;
 use crate::rows;
 use crate::service::ControlState;
 
@@ -39,6 +47,52 @@ pub(crate) fn process_size(handle: &ControlHandle) -> Result<ProcessSize, LoopEn
             limit_bytes: view.monitor.limits().memory_max(),
         }
     })
+}
+
+/// The memory alarm of this node, and what ends it. `queues` are the largest that keep their messages in memory.
+pub(crate) fn alarm(
+    handle: &ControlHandle,
+    queues: &[DiskOwner],
+) -> Result<Option<Finding>, LoopEnded> {
+    let (since, is_forced) = handle.ask_in_any_role(|view| {
+        let monitor = &view.monitor;
+        (
+            monitor.raised_since().memory,
+            monitor.forced_alarms().memory,
+        )
+    })?;
+    let Some(since) = since else {
+        return Ok(None);
+    };
+    let process = process_size(handle)?;
+    let size = |bytes: Option<u64>| bytes.map_or("an unknown size".to_owned(), megabytes);
+    let effect = if handle.role().serves() {
+        "publishers are blocked by"
+    } else {
+        "this node has"
+    };
+    let text = format!(
+        "{effect} the memory alarm: the server uses {}, limits.memory_bytes is {}",
+        size(process.resident_bytes),
+        size(process.limit_bytes)
+    );
+    let mut alarm = Finding {
+        since_ms: Some(Some(milliseconds(since))),
+        used_bytes: Some(process.resident_bytes),
+        limit_bytes: Some(process.limit_bytes),
+        ..Finding::new(FindingCode::MemoryAlarm, text)
+    };
+    if is_forced {
+        alarm.next_steps.push(NextStep::ClearAlarm);
+        return Ok(Some(alarm));
+    }
+    // With the limit 0, the alarm stays whatever is consumed.
+    if !queues.is_empty() && process.limit_bytes != Some(0) {
+        alarm.next_steps.push(NextStep::ConsumeQueues);
+        name_owners(&mut alarm, queues.iter().take(NAMED_MAX).cloned().collect());
+    }
+    alarm.next_steps.push(NextStep::RaiseMemoryLimit);
+    Ok(Some(alarm))
 }
 
 /// A connection without the report of its worker, which may be on a member that hangs.
@@ -106,6 +160,7 @@ pub(crate) fn holders(state: &ControlState) -> Result<MemoryHolders, LoopEnded> 
     kinds.push(held("messages", report.message_bytes));
     let users = report.users.iter().filter(|it| it.1 > 0);
     let vhosts = report.namespaces.iter().filter(|it| it.1 > 0);
+    let queues = owners::largest_in_memory(&state.handle)?;
     Ok(MemoryHolders {
         process_bytes: size.resident_bytes,
         limit_bytes: size.limit_bytes,
@@ -115,6 +170,8 @@ pub(crate) fn holders(state: &ControlState) -> Result<MemoryHolders, LoopEnded> 
             vhosts.map(|(id, bytes)| held(topology.namespace_name(*id), *bytes)),
         ),
         connections,
+        alarm: alarm(&state.handle, &queues)?.map(Box::new),
+        queues,
     })
 }
 

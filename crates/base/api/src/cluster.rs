@@ -2,6 +2,8 @@
 //!
 //! Names are `host:port`. Every field has a default, because the server may be older.
 
+pub mod outlook;
+
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +11,7 @@ use crate::node::rabbitmq_name;
 use crate::pair::{PairCondition, PairRow};
 use crate::question::{NoRow, Question};
 use crate::request::{AlarmResource, ControlRequest};
+use outlook::{ClusterOutlook, MemberOutlook};
 
 /// In [`MemberRow::alarms`]: the member knows of damage in its files.
 pub const DAMAGE_ALARM: &str = "damage";
@@ -114,6 +117,7 @@ pub struct ClusterStatus {
     /// What would happen if one more node failed: [`ClusterStatus::assess_next_failure`].
     pub next_failure: String,
     pub counters: ClusterCounters,
+    pub outlook: ClusterOutlook,
 }
 
 /// What a node does in its cluster. A single node is a leader. A standby has no role: it answers no requests.
@@ -176,6 +180,7 @@ pub struct MemberRow {
     pub digest: DigestState,
     /// `memory`, `disk`, `suspended`, `stopped`, `damage` or `damaged_end`.
     pub alarms: Vec<String>,
+    pub outlook: MemberOutlook,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -13,7 +13,7 @@
 //! - [`login_check`]: tries a login.
 //! - [`ignored`]: names the unknown keys of a request or a file.
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
-//! - [`cluster`]: the members of a cluster, as one node sees them.
+//! - [`cluster`]: the members of a cluster, as one node sees them. [`advice`]: what an operator can do next.
 //! - [`mqtt`]: MQTT's sessions, subscriptions and retained messages.
 //! - [`streams`]: the publishers, consumers and stored offsets of streams.
 //! - [`bodies`]: of Troika's own HTTP requests. [`schema`]: describes bodies and answers.
@@ -21,6 +21,7 @@
 //!
 //! Invariant: nothing here knows the broker, so the command lines compile without it.
 
+pub mod advice;
 pub mod affiliation;
 pub mod answer;
 pub mod bodies;

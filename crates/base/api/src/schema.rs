@@ -16,7 +16,7 @@ use std::marker::PhantomData;
 use crate::rabbitmq::NoItems;
 use crate::{
     answer, bodies, bridge, cluster, definitions, definitions_plan, live, message_request, mqtt,
-    object_request, rabbitmq, replay, report, streams, timeline,
+    object_request, rabbitmq, replay, report, streams, take_over, timeline,
 };
 
 /// An object with the schema of each type, by name.
@@ -142,6 +142,9 @@ named! {
         RabbitQueueDetails, RabbitReplica, RabbitSession, RabbitShovel, RabbitTopicPermission, RabbitUser,
         RabbitUserConnection, RabbitUserLimits, RabbitVhostLimits,
         RabbitVhostParameter, RabbitVhostTotals, SecretKeyState,
+    }
+    take_over::{
+        TakeOverAnswer,
     }
     timeline::{
         FoundTimelines,

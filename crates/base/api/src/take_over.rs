@@ -20,6 +20,7 @@ const TIME_MS_MAX: u64 = 253_402_300_799_000;
 
 /// What a node knows before it takes over. Times are milliseconds since 1970.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TakeOverReport {
     pub name: String,
@@ -47,6 +48,44 @@ pub struct TakeOverReport {
     pub has_taken_over: bool,
 }
 
+/// What a running node answers.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TakeOverAnswer {
+    #[serde(flatten)]
+    pub report: TakeOverReport,
+    pub warnings: Vec<TakeOverWarning>,
+}
+
+/// What an operator must know before a take-over. The names and times are those of the report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum TakeOverWarning {
+    ContactEnded,
+    NoContactSinceStart,
+    NoContactSinceStop,
+    LogEnd,
+    LongerLog,
+    WasInStep,
+    WasBehind,
+    StepUnknown,
+    HasNoVote,
+    LaterMessagesMissing,
+    NewVoters,
+    StopOther,
+    StopOldVoters,
+    OthersBecomeLearners,
+    NothingLost,
+}
+
+impl From<TakeOverReport> for TakeOverAnswer {
+    fn from(report: TakeOverReport) -> TakeOverAnswer {
+        let warnings = report.warnings();
+        TakeOverAnswer { report, warnings }
+    }
+}
+
 fn date(time_ms: u64) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(time_ms.min(TIME_MS_MAX));
     humantime::format_rfc3339_seconds(time).to_string()
@@ -61,86 +100,85 @@ impl TakeOverReport {
         }))
     }
 
-    /// What an operator must know before the take-over.
+    /// The warnings in English.
     pub fn sentences(&self) -> Vec<String> {
+        Vec::from_iter(self.warnings().into_iter().map(|it| self.sentence(it)))
+    }
+
+    fn warnings(&self) -> Vec<TakeOverWarning> {
+        use TakeOverWarning::*;
         if self.is_planned {
-            self.of_switch()
-        } else if self.voters.is_empty() {
-            self.of_node().into()
-        } else {
-            self.of_site()
+            return vec![NewVoters, OthersBecomeLearners, NothingLost];
         }
+        if !self.voters.is_empty() {
+            let mut warnings = vec![LogEnd];
+            warnings.extend(self.longer_log.as_ref().map(|_| LongerLog));
+            warnings.extend([LaterMessagesMissing, NewVoters, StopOldVoters]);
+            return warnings;
+        }
+        let contact = match (self.contact_ended_ms, self.is_running) {
+            (Some(_), _) => ContactEnded,
+            (None, true) => NoContactSinceStart,
+            (None, false) => NoContactSinceStop,
+        };
+        let step = match (self.was_in_step, self.is_voter) {
+            (Some(true), _) => WasInStep,
+            (Some(false), _) => WasBehind,
+            (None, true) => StepUnknown,
+            (None, false) => HasNoVote,
+        };
+        vec![contact, step, LogEnd, StopOther]
     }
 
-    fn of_switch(&self) -> Vec<String> {
-        vec![
-            format!(
-                "These members become the voters: {}.",
-                self.voters.join(", ")
+    fn sentence(&self, warning: TakeOverWarning) -> String {
+        use TakeOverWarning::*;
+        let other = self.leaders.join(" and ");
+        match warning {
+            ContactEnded => {
+                let time = date(self.contact_ended_ms.unwrap_or_default());
+                format!("Contact with {other} ended at {time}.")
+            }
+            NoContactSinceStart => format!("Contact with {other} ended before this node was started."),
+            NoContactSinceStop => format!("Contact with {other} ended when this node stopped, or earlier."),
+            LogEnd => format!(
+                "The log of {} ends at index {}, dated {}, which is {} ago.",
+                self.name,
+                self.last_index,
+                date(self.last_entry_ms),
+                humantime::format_duration(Duration::from_secs(self.last_entry_age_ms / 1000))
             ),
-            "All other members with data become learners, and stay in the cluster.".into(),
-            "Nothing is lost. Clients notice one change of the leader.".into(),
-        ]
-    }
-
-    fn of_site(&self) -> Vec<String> {
-        let age = humantime::format_duration(Duration::from_secs(self.last_entry_age_ms / 1000));
-        let mut sentences = vec![format!(
-            "The log of {} ends at index {}, dated {}, which is {age} ago.",
-            self.name,
-            self.last_index,
-            date(self.last_entry_ms)
-        )];
-        let longer = self.longer_log.iter();
-        sentences.extend(longer.map(|name| {
-            format!("{name} has a later log. This node gets the rest from there first.")
-        }));
-        sentences.extend([
-            "Messages that were confirmed after the end of the log are missing, and those that were acknowledged \
-             after it come again."
-                .into(),
-            format!("These members become the voters: {}.", self.voters.join(", ")),
-            format!(
+            LongerLog => format!(
+                "{} has a later log. This node gets the rest from there first.",
+                self.longer_log.as_deref().unwrap_or_default()
+            ),
+            WasInStep => "This node was in step then: it has everything that was confirmed until then.".into(),
+            WasBehind => "This node was not in step then: it may lack confirmed messages.".into(),
+            StepUnknown => {
+                "This node cannot tell whether it was in step then: it may lack confirmed messages.".into()
+            }
+            HasNoVote => {
+                "This node has no vote, so it cannot tell whether it was in step then: it lacks the messages that \
+                 were confirmed without waiting for it."
+                    .into()
+            }
+            LaterMessagesMissing => {
+                "Messages that were confirmed after the end of the log are missing, and those that were acknowledged \
+                 after it come again."
+                    .into()
+            }
+            NewVoters => format!("These members become the voters: {}.", self.voters.join(", ")),
+            StopOther => format!(
+                "{other} must be stopped: if it still runs, both nodes serve until they meet. When it returns, it \
+                 follows this node. If it has served alone, it keeps its data aside, with an alarm."
+            ),
+            StopOldVoters => format!(
                 "The old voters must be stopped: {}. If they still run, both sites serve until they meet. They \
                  return as learners, and keep aside what only they have.",
                 self.leaders.join(", ")
             ),
-        ]);
-        sentences
-    }
-
-    fn of_node(&self) -> [String; 3] {
-        let (name, other) = (&self.name, self.leaders.join(" and "));
-        let contact = match (self.contact_ended_ms, self.is_running) {
-            (Some(time), _) => format!("Contact with {other} ended at {}", date(time)),
-            (None, true) => format!("Contact with {other} ended before this node was started"),
-            (None, false) => {
-                format!("Contact with {other} ended when this node stopped, or earlier")
-            }
-        };
-        let step = match (self.was_in_step, self.is_voter) {
-            (Some(true), _) => "was in step then: it has everything that was confirmed until then",
-            (Some(false), _) => "was not in step then: it may lack confirmed messages",
-            (None, true) => {
-                "cannot tell whether it was in step then: it may lack confirmed messages"
-            }
-            (None, false) => {
-                "has no vote, so it cannot tell whether it was in step then: it lacks the messages that were \
-                 confirmed without waiting for it"
-            }
-        };
-        [
-            format!(
-                "{contact}. The log of {name} ends at index {}, dated {}.",
-                self.last_index,
-                date(self.last_entry_ms)
-            ),
-            format!("This node {step}."),
-            format!(
-                "{other} must be stopped: if it still runs, both nodes serve until they meet. When it returns, it \
-                 follows this node. If it has served alone, it keeps its data aside, with an alarm."
-            ),
-        ]
+            OthersBecomeLearners => "All other members with data become learners, and stay in the cluster.".into(),
+            NothingLost => "Nothing is lost. Clients notice one change of the leader.".into(),
+        }
     }
 }
 

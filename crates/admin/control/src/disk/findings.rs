@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use api::advice::NextStep;
 use api::answer::{DiskOwner, DiskOwnerKind, DiskRemedy, DiskStatus, Finding, FindingCode};
 use engine::megabytes;
 use server::mailbox::{ControlHandle, LoopEnded, LoopView};
@@ -11,7 +12,7 @@ use server::mailbox::{ControlHandle, LoopEnded, LoopView};
 use super::owners;
 
 /// The owners that a finding names.
-const NAMED_MAX: usize = 3;
+pub(crate) const NAMED_MAX: usize = 3;
 
 /// The remedy for topics depends on whether the server deletes their messages early.
 fn topic_remedy(view: &mut LoopView<'_>) -> DiskRemedy {
@@ -51,6 +52,24 @@ pub(crate) fn slowed(disk: &DiskStatus) -> Finding {
     }
 }
 
+/// Adds what ends the disk alarm. More space does not if an operator has raised it, or if it is about to end.
+pub(crate) fn explained_alarm(
+    mut alarm: Finding,
+    disk: &DiskStatus,
+    handle: &ControlHandle,
+) -> Result<Finding, LoopEnded> {
+    let step = handle.ask_in_any_role(|view| {
+        let is_forced = view.monitor.forced_alarms().disk;
+        let is_ending = view.monitor.is_disk_alarm_ending();
+        (is_forced.then_some(NextStep::ClearAlarm)).or(is_ending.then_some(NextStep::AwaitAlarmEnd))
+    })?;
+    let Some(step) = step else {
+        return explained(alarm, disk, handle);
+    };
+    alarm.next_steps.push(step);
+    Ok(alarm)
+}
+
 /// Adds the largest owners and the remedies to a finding.
 pub(crate) fn explained(
     mut finding: Finding,
@@ -65,13 +84,17 @@ pub(crate) fn explained(
             named.push(owner);
         }
     }
-    if !named.is_empty() {
-        let texts = Vec::from_iter(named.iter().map(owner_text));
-        finding.text += &format!("; largest owners: {}", texts.join(", "));
-    }
-    finding.owners = Some(named);
+    name_owners(&mut finding, named);
     finding.remedies = Some(remedies(gains, disk));
     Ok(finding)
+}
+
+pub(crate) fn name_owners(finding: &mut Finding, owners: Vec<DiskOwner>) {
+    if !owners.is_empty() {
+        let texts = Vec::from_iter(owners.iter().map(owner_text));
+        finding.text += &format!("; largest owners: {}", texts.join(", "));
+    }
+    finding.owners = Some(owners);
 }
 
 /// Whether this is a thousandth of the space that the node can get.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use api::answer::{DiskOwner, DiskOwnerKind};
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, QueueId, ShardId};
 use broker::shard_state::owner_sizes::{MessageOwner, OwnerWalk};
 use broker::topology::{Queue, QueueType, Topology};
 use declarations::activemq::names::SubscriptionQueue;
@@ -25,12 +25,34 @@ pub fn largest(handle: &ControlHandle) -> Result<Vec<DiskOwner>, LoopEnded> {
     Ok(all(handle)?.take(LISTED_MAX).collect())
 }
 
-/// Every owner that has messages, the largest first.
-pub(super) fn all(handle: &ControlHandle) -> Result<impl Iterator<Item = DiskOwner>, LoopEnded> {
+/// The ten largest queues that keep their messages in memory.
+pub(crate) fn largest_in_memory(handle: &ControlHandle) -> Result<Vec<DiskOwner>, LoopEnded> {
     let topology = handle.topology_in_any_role()?;
+    let queues = Vec::from_iter(queue_ids(&topology).filter(|id| id.shard() == ShardId::VOLATILE));
+    if queues.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut sizes = Vec::from_iter(measure(handle, queues)?);
+    sizes.retain(|(owner, _)| matches!(owner, MessageOwner::Queue(_)));
+    sizes.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    let rows = sizes.into_iter().take(LISTED_MAX);
+    Ok(Vec::from_iter(rows.filter_map(|(owner, bytes)| {
+        named(&topology, owner, bytes)
+    })))
+}
+
+fn queue_ids(topology: &Topology) -> impl Iterator<Item = QueueId> {
     let namespaces = topology.namespaces();
     let queues = namespaces.flat_map(|namespace| topology.scope(namespace.id).queues());
-    let mut walk = OwnerWalk::new(queues.map(|queue| queue.id).collect());
+    queues.map(|queue| queue.id)
+}
+
+/// The sizes of these queues, and of all owners that are no queues.
+fn measure(
+    handle: &ControlHandle,
+    queues: Vec<QueueId>,
+) -> Result<BTreeMap<MessageOwner, u64>, LoopEnded> {
+    let mut walk = OwnerWalk::new(queues);
     let mut totals = BTreeMap::<MessageOwner, u64>::new();
     while !walk.is_done() {
         let (sizes, rest) = handle.ask_in_any_role(move |view| {
@@ -42,6 +64,13 @@ pub(super) fn all(handle: &ControlHandle) -> Result<impl Iterator<Item = DiskOwn
             *totals.entry(owner).or_default() += bytes;
         }
     }
+    Ok(totals)
+}
+
+/// Every owner that has messages, the largest first.
+pub(super) fn all(handle: &ControlHandle) -> Result<impl Iterator<Item = DiskOwner>, LoopEnded> {
+    let topology = handle.topology_in_any_role()?;
+    let mut totals = measure(handle, queue_ids(&topology).collect())?;
     let mut found = Vec::new();
     if let Some(rest) = totals.get_mut(&MessageOwner::Timers) {
         for (id, bytes) in delayed_bytes(handle)? {

@@ -137,4 +137,5 @@ fn add_members(own: &mut Option<ClusterStatus>, leaders: Option<ClusterStatus>) 
     own.next_failure = leaders.next_failure;
     own.publishers_blocked = leaders.publishers_blocked;
     own.members_seen_by = Some(leaders.name);
+    own.assess();
 }

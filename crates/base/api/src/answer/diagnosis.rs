@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{DiskOwner, DiskRemedy, present};
+use crate::advice::NextStep;
 use crate::bridge::{BridgeFault, BridgeKind};
 use crate::request::AlarmResource;
 
@@ -148,12 +149,15 @@ pub struct Finding {
     /// The command that frees it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
-    /// Whose messages take the most space on a disk.
+    /// Whose messages take the most space on a disk, or in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owners: Option<Vec<DiskOwner>>,
     /// What frees that disk, the best first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedies: Option<Vec<DiskRemedy>>,
+    /// What an operator can do in the present state.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub next_steps: Vec<NextStep>,
     /// The first selectors of the queue's consumers. Long ones are cut.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selectors: Option<Vec<String>>,

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{DiskOwner, Finding};
 use crate::cluster::SilentMember;
 
 /// In a cluster, the holders at the top are those of the leader. Without its answer, they are those of the node that
@@ -41,6 +42,12 @@ pub struct MemoryHolders {
     pub users: Vec<HeldMemory>,
     pub vhosts: Vec<HeldMemory>,
     pub connections: Vec<HoldingConnection>,
+    /// The non-durable queues. Their sizes include the messages that are spilled to disk.
+    #[serde(default)]
+    pub queues: Vec<DiskOwner>,
+    /// The memory alarm of this node, while it is raised.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alarm: Option<Box<Finding>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

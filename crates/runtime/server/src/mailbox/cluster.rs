@@ -70,6 +70,7 @@ impl ControlHandle {
         let mut answer = answer.recv().map_err(|_| self.interruption())??;
         if let ClusterAnswer::Status(status) = &mut answer {
             status.next_failure = status.assess_next_failure();
+            status.assess();
         }
         Ok(answer)
     }

@@ -301,6 +301,11 @@ impl ResourceMonitor {
         self.forced
     }
 
+    /// Whether the disk has more than its limit free again, so that its alarm ends within 30 s.
+    pub fn is_disk_alarm_ending(&self) -> bool {
+        self.disk_above_limit_since.is_some()
+    }
+
     fn next_alarms(&self, held_bytes: u64) -> Alarms {
         self.limits
             .next_alarms(self.measured, self.usage, held_bytes, self.store_is_full)
