@@ -112,7 +112,7 @@ pub(crate) fn group_queues(
                     queue: id.within_group(),
                     // From the same moment as the lag.
                     broker_offset: cursor.map_or(report.next, |cursor| cursor.end).0,
-                    consumer_offset: cursor.map(|cursor| cursor.offset.0),
+                    consumer_offset: cursor.filter(|it| it.is_committed).map(|it| it.offset.0),
                     lag: cursor.map(|cursor| cursor.lag),
                     in_flight: cursor.map_or(0, |cursor| cursor.leased),
                     member: member.map(String::from),

@@ -265,8 +265,42 @@ fn groups(handle: &ControlHandle, page: Page<'_>) -> Result<usize, ControlError>
     })
 }
 
-/// The cursors of all groups.
+/// The cursors of all groups, in the order of partitions and groups.
+///
+/// A group with a cursor in a topic has yet to read the topic's other partitions, too. It gets a report for each of
+/// them that holds messages.
 pub fn cursors(handle: &ControlHandle) -> Result<Vec<CursorReport>, LoopEnded> {
+    let (mut cursors, topology) = (committed_cursors(handle)?, handle.topology()?);
+    let key = |cursor: &CursorReport| (cursor.partition, cursor.group);
+    let committed = BTreeSet::from_iter(cursors.iter().map(key));
+    let readers = BTreeSet::from_iter(committed.iter().map(|(at, group)| (at.address, *group)));
+    let topics = BTreeSet::from_iter(readers.iter().map(|(topic, _)| *topic));
+    let topics = topics.iter().filter_map(|id| topology.address_by_id(*id));
+    let ids = Vec::from_iter(topics.flat_map(|topic| partitions(topic)));
+    let mut filled = BTreeMap::<_, Vec<_>>::new();
+    for (id, report) in ids.iter().zip(partition_reports(handle, &ids)?) {
+        if report.messages > 0 {
+            filled.entry(id.address).or_default().push((*id, report));
+        }
+    }
+    for (topic, group) in readers {
+        let unread = filled.get(&topic).into_iter().flatten();
+        let unread = unread.filter(|(partition, _)| !committed.contains(&(*partition, group)));
+        cursors.extend(unread.map(|(partition, report)| CursorReport {
+            partition: *partition,
+            group,
+            offset: report.first,
+            is_committed: false,
+            end: report.next,
+            lag: report.messages,
+            leased: 0,
+        }));
+    }
+    cursors.sort_by_key(key);
+    Ok(cursors)
+}
+
+fn committed_cursors(handle: &ControlHandle) -> Result<Vec<CursorReport>, LoopEnded> {
     collect(|last: Option<&CursorReport>| {
         let last = last.map(|cursor| (cursor.partition, cursor.group));
         handle.ask(move |view| {

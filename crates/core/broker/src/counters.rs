@@ -242,6 +242,8 @@ pub struct CursorReport {
     pub partition: PartitionId,
     pub group: ConsumerGroupId,
     pub offset: Position,
+    /// Otherwise the group has no cursor here, and `offset` is that of the oldest message.
+    pub is_committed: bool,
     /// The offset that the next message of the partition gets.
     pub end: Position,
     /// The number of stored messages after the cursor, without those that were acknowledged one by one.

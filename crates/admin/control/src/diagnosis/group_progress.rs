@@ -141,6 +141,7 @@ mod tests {
                 },
                 group: ConsumerGroupId(1),
                 offset: Position(offset),
+                is_committed: true,
                 end: Position(end),
                 lag: end - offset + RETRIED,
                 leased: RETRIED,

@@ -120,8 +120,9 @@ pub struct GroupQueueRow {
     pub queue: u32,
     /// The offset that the next message gets.
     pub broker_offset: u64,
-    /// Unknown, like the lag, until the group commits one.
+    /// Unknown until the group commits one.
     pub consumer_offset: Option<u64>,
+    /// Without an offset, all messages of the queue, once the group has an offset in the topic.
     pub lag: Option<u64>,
     /// The part of the lag that POP consumers have taken and not acknowledged.
     pub in_flight: u64,

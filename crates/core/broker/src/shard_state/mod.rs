@@ -334,6 +334,7 @@ impl ShardState {
                 partition: *partition,
                 group: *group,
                 offset: self.past_hole(*partition, *offset),
+                is_committed: true,
                 end: state.map_or(Position(0), |state| state.pages.next()),
                 lag: state.map_or(0, unread),
                 leased,
@@ -341,13 +342,14 @@ impl ShardState {
         })
     }
 
-    /// The first message after a group's cursor and leases. `None` also if the group has no cursor.
+    /// The first message after a group's cursor and leases. Without a cursor, it is the oldest one.
     pub fn first_waiting(
         &self,
         partition: PartitionId,
         group: ConsumerGroupId,
     ) -> Option<Position> {
-        let offset = *self.cursors.get(&(partition, group))?;
+        let cursor = self.cursors.get(&(partition, group));
+        let offset = cursor.copied().unwrap_or(Position(0));
         let leases = self.leases.get(&(partition, group));
         let pages = &self.partitions.get(&partition)?.pages;
         pages.next_live(leases.map_or(offset, |it| it.next()))
