@@ -166,3 +166,48 @@ fn a_tail_needs_the_right_to_read_at_each_request() {
     assert_eq!(read(api, &ann, "archive", &own).status, 401);
     server.process.end();
 }
+
+#[test]
+fn the_tail_of_an_exchange_shows_what_other_exchanges_pass_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start(dir.path());
+    let exchange = |name, arguments| json!({"name": name, "type": "topic", "arguments": arguments});
+    let binding = |source, kind, destination, key| json!({"source": source, "destination_type": kind, "destination": destination, "routing_key": key});
+    let definitions = json!({
+        "queues": [{"name": "all", "durable": true}],
+        "exchanges": [
+            exchange("events", json!({"alternate-exchange": "rest"})),
+            exchange("paid", json!({})),
+            exchange("rest", json!({})),
+        ],
+        "bindings": [
+            binding("events", "exchange", "paid", "order.paid"),
+            binding("events", "queue", "all", "order.*"),
+            binding("paid", "queue", "all", "#"),
+            binding("rest", "queue", "all", "#"),
+        ],
+    });
+    let imported = call(
+        api,
+        GUEST,
+        "POST",
+        "/definitions/%2F",
+        &definitions.to_string(),
+    );
+    assert_eq!(imported.status, 204, "{}", imported.body);
+    let tails = [("paid", "m2"), ("rest", "m3")];
+    let tails = tails.map(|(name, id)| (name, id, begin(api, GUEST, name, "")));
+    for (key, id) in [
+        ("order.created", "m1"),
+        ("order.paid", "m2"),
+        ("other", "m3"),
+    ] {
+        publish(api, key, id);
+    }
+    for (name, id, query) in tails {
+        assert_eq!(
+            ids(&read(api, GUEST, name, &query).json()["messages"]),
+            [id]
+        );
+    }
+}

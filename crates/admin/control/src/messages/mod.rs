@@ -28,6 +28,7 @@ pub(crate) mod delayed_copies;
 mod described_message;
 pub(crate) mod explain;
 mod explained_queue;
+mod feeders;
 pub(super) mod follow;
 pub(super) mod hashes;
 pub(crate) mod history;

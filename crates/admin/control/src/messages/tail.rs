@@ -3,7 +3,8 @@
 //! It reads a [tap](engine::taps), which copies a message when it is stored, and so before any consumer has it. Each
 //! request names the source again, so the reader's rights are checked each time.
 //!
-//! Caveat: a message that reaches no queue or topic is not stored, and so not shown.
+//! Caveats: a message that reaches no queue or topic is not stored, and so not shown. Whether a message of another
+//! exchange has passed this one is decided when it is read, by the bindings of that moment.
 
 use api::json::to_json;
 use api::live::{TailProgress, TailRequest};
@@ -15,6 +16,7 @@ use engine::taps::{Passage, TapCondition, TapOwner};
 use gateway::guard::StoredRights;
 use server::mailbox::ControlHandle;
 
+use super::feeders::Feeders;
 use super::follow::{self, FollowedPlace, OpenTap, read_tap};
 use super::selection::MessageFilter;
 use super::source::FoundSource;
@@ -34,8 +36,8 @@ struct TailedSource {
 #[derive(Debug)]
 enum TailedPlace {
     Store(FollowedPlace),
-    /// The messages that are published to it.
-    Exchange(Box<str>),
+    /// The tap keeps what is published to any of these exchanges.
+    Exchange(Feeders),
 }
 
 /// Emits what has arrived since the last request, or begins a tail.
@@ -58,8 +60,14 @@ pub(crate) fn read(
         subject: format!("{source:?} {:?}", request.selection),
     };
     if let Some(tail) = request.tail
-        && let Some(reading) = read_tap(handle, tail, owner.clone())?
+        && let Some(mut reading) = read_tap(handle, tail, owner.clone())?
     {
+        if let TailedPlace::Exchange(feeders) = &source.place {
+            reading.messages.retain(|message| {
+                let record = Record::decode(&message.record);
+                record.is_ok_and(|record| feeders.have_passed_on(&topology, &record))
+            });
+        }
         let older = reading.messages.len().saturating_sub(request.limit);
         let messages = reading.messages[older..].iter();
         for mut row in messages.filter_map(|it| follow::row(&topology, it, request.body_bytes_max))
@@ -130,7 +138,7 @@ impl TailedSource {
                         key,
                     )
                 } else {
-                    (TailedPlace::Exchange(name), key)
+                    (TailedPlace::Exchange(Feeders::of(scope, address)), key)
                 }
             }
         };
@@ -156,7 +164,7 @@ impl TailedSource {
             && envelope.namespace == self.namespace
             && match &self.place {
                 TailedPlace::Store(place) => place.is_part_of(record, passage),
-                TailedPlace::Exchange(name) => *envelope.address == **name,
+                TailedPlace::Exchange(feeders) => feeders.contains(envelope.address),
             }
     }
 }
