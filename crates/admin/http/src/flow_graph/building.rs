@@ -53,6 +53,7 @@ pub(super) fn build(
     };
     builder.add_objects()?;
     builder.add_bindings();
+    builder.add_alternates();
     builder.add_groups();
     builder.add_clients();
     if request.user.is_policymaker() {
@@ -158,6 +159,16 @@ impl GraphBuilder<'_> {
                 self.graph
                     .edge(from, to)
                     .add_key(if is_named { "" } else { &spec.key });
+            }
+        }
+    }
+
+    fn add_alternates(&mut self) {
+        for address in self.scope.addresses() {
+            let alternate = address.spec.effective_alternate();
+            let to = alternate.and_then(|name| self.router(name, None));
+            if let (Some(&from), Some(to)) = (self.addresses.get(&address.id), to) {
+                self.graph.edge(from, to).is_alternate = true;
             }
         }
     }

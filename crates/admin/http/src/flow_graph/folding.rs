@@ -47,6 +47,7 @@ pub(super) struct WholeGraph {
 #[derive(Default)]
 pub(super) struct GraphEdge {
     pub is_dead_letter: bool,
+    pub is_alternate: bool,
     rate: Option<f64>,
     keys: Vec<String>,
 }
@@ -204,6 +205,7 @@ impl WholeGraph {
                 let is_first = !picture.has_edge(from, to);
                 let merged = picture.edge(from, to);
                 merged.is_dead_letter = edge.is_dead_letter && (is_first || merged.is_dead_letter);
+                merged.is_alternate = edge.is_alternate && (is_first || merged.is_alternate);
                 edge.rate.into_iter().for_each(|rate| merged.add_rate(rate));
                 edge.keys.iter().for_each(|key| merged.add_key(key));
             }
@@ -271,6 +273,7 @@ impl WholeGraph {
             from: self.nodes[from].id.clone(),
             to: self.nodes[to].id.clone(),
             is_dead_letter: edge.is_dead_letter,
+            is_alternate: edge.is_alternate,
             rate: edge.rate.map(|rate| rounded(rate as f32)),
             keys: edge.keys,
         });

@@ -66,6 +66,8 @@ pub struct FlowEdge {
     pub to: String,
     /// The way of dead letters.
     pub is_dead_letter: bool,
+    /// The way to an alternate exchange, for the messages that match no binding.
+    pub is_alternate: bool,
     /// `null` if it is not counted.
     pub rate: Option<f64>,
     /// The first keys of its bindings.
