@@ -102,7 +102,8 @@ pub(super) fn row(request: &ApiRequest, connection: &ConnectionDetails) -> Rabbi
     row
 }
 
-/// With the parameter `client`, only connections whose client, user or address contains this text.
+/// With the parameter `client`, only connections whose client, user, address, virtual host or protocol contains this
+/// text. `sort=client` sorts them by the names of their clients.
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitConnection>> {
     reply_matching(request, visible(request)?)
 }
@@ -124,14 +125,35 @@ fn reply_matching(
 ) -> ApiResult<RowList<RabbitConnection>> {
     if let Some(wanted) = request.query("client").map(str::to_lowercase) {
         found.retain(|connection| {
-            let address = objects::connection_name(&connection.peer);
-            let names = [&*connection.client, &*connection.user, &address];
+            let (address, protocol) = (
+                objects::connection_name(&connection.peer),
+                clients::protocol(connection),
+            );
+            let vhost = connection
+                .namespace
+                .map(|id| request.topology.namespace_name(id));
+            let names: [&str; 7] = [
+                &clients::given_name(connection),
+                &connection.client,
+                &connection.user,
+                &address,
+                vhost.unwrap_or_default(),
+                &protocol,
+                // The console shows `MQTT 3.1.1`.
+                &protocol.replace('-', "."),
+            ];
             names
                 .iter()
                 .any(|name| name.to_lowercase().contains(&wanted))
         });
     }
-    list::reply_each(request, &found, |one| row(request, one), &list::NAMES)
+    let mut order = &list::NAMES[..];
+    // No field of a row has this name, so the rows keep the order of the connections.
+    if request.query("sort") == Some("client") {
+        found.sort_by_cached_key(|it| clients::given_name(it).to_lowercase());
+        order = &[];
+    }
+    list::reply_each(request, &found, |one| row(request, one), order)
 }
 
 /// `None` if there is no connection with this name, or the user may not see it.

@@ -49,6 +49,20 @@ pub fn given_name(connection: &ConnectionDetails) -> Box<str> {
     name.unwrap_or(&connection.client).into()
 }
 
+/// As RabbitMQ writes it.
+pub fn protocol(connection: &ConnectionDetails) -> String {
+    match (connection.peer.protocol, connection.mqtt.as_deref()) {
+        (Protocol::Amqp, _) => "AMQP 0-9-1".to_owned(),
+        (Protocol::Amqp10, _) => "AMQP 1-0".to_owned(),
+        (Protocol::Stream, _) => "stream".to_owned(),
+        (_, Some(client)) => {
+            let web = if connection.is_websocket { "Web " } else { "" };
+            format!("{web}MQTT {}", client.version.replace('.', "-"))
+        }
+        (other, None) => other.name().to_owned(),
+    }
+}
+
 pub fn connection(
     connection: &ConnectionDetails,
     topology: &Topology,
@@ -64,16 +78,6 @@ pub fn connection(
     if let Some(client) = mqtt {
         properties.insert("client_id".into(), (*client.client_id).into());
     }
-    let protocol = match (peer.protocol, mqtt) {
-        (Protocol::Amqp, _) => "AMQP 0-9-1".to_owned(),
-        (Protocol::Amqp10, _) => "AMQP 1-0".to_owned(),
-        (Protocol::Stream, _) => "stream".to_owned(),
-        (_, Some(client)) => {
-            let web = if connection.is_websocket { "Web " } else { "" };
-            format!("{web}MQTT {}", client.version.replace('.', "-"))
-        }
-        (other, None) => other.name().to_owned(),
-    };
     let state = match report.state {
         ConnectionState::Opening => "opening",
         ConnectionState::Running => "running",
@@ -85,7 +89,7 @@ pub fn connection(
         name: connection_name(peer),
         node: dialled_node(connection, node),
         r#type: "network".to_owned(),
-        protocol,
+        protocol: protocol(connection),
         state: state.to_owned(),
         user: connection.user.to_string(),
         user_who_performed_action: connection.user.to_string(),
