@@ -452,6 +452,9 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(Administrator, users::delete_secret_key, "Accepts no more signed requests of the user");
     "/troika/users/{user}/rights/{vhost}":
         get(Administrator, rights::list, "What a user may do with each queue, exchange and topic");
+    "/troika/permissions": get(Management, users::own_permissions, "The stored permissions of the user who asks");
+    "/troika/rights/{vhost}/{name}":
+        get(Vhost, rights::own, "What the user who asks may do with a queue, or with an object of another kind");
     "/troika/definitions/preview":
         ask(Administrator, definitions::preview, "What the import of definitions would do");
     "/troika/definitions/{vhost}/preview":

@@ -239,6 +239,14 @@ pub(super) fn permissions_of_user(request: &ApiRequest) -> ApiResult<RowList<Rab
     reply_permissions(request, scopes.map(|scope| (scope, user)))
 }
 
+/// Empty if another backend decides about the user's rights.
+pub(super) fn own_permissions(request: &ApiRequest) -> ApiResult<RowList<RabbitPermission>> {
+    let (scopes, identity) = (request.scopes_of(false).into_iter(), &request.user.identity);
+    let user = request.topology.user(identity.id());
+    let user = user.filter(|_| identity.has_stored_rights());
+    reply_permissions(request, scopes.filter_map(|scope| Some((scope, user?))))
+}
+
 /// `None` if the user may not enter the virtual host.
 fn permission_row(request: &ApiRequest) -> Result<Option<RabbitPermission>, ApiError> {
     let scope = request.scope().ok_or_else(ApiError::no_object)?;
