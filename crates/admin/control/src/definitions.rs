@@ -14,6 +14,7 @@ use super::changes;
 use super::lists::scope;
 use super::page::EmitRow;
 use crate::error::ControlError;
+use crate::lockout;
 use crate::queries;
 use crate::rabbitmq::definitions::apply;
 use crate::rabbitmq::definitions::authorization;
@@ -59,6 +60,7 @@ pub(super) fn preview(
         scope(&topology, vhost)?;
     }
     let definitions = read(handle, document, vhost)?;
+    check_lockout(handle, document, vhost)?;
     let (changes, report) = preview::preview(&topology, &definitions);
     changes
         .into_iter()
@@ -81,6 +83,7 @@ pub(super) fn import(
     }
     let definitions = read(handle, document, vhost)?;
     let _alone = handle.lock_rewriting();
+    check_lockout(handle, document, vhost)?;
     let report = after_command(handle, || definitions.import(&mut handle))?;
     report.log("a control request");
     for (vhost, is_on) in definitions.traced() {
@@ -112,6 +115,26 @@ pub(super) fn apply(
     let mut plan = apply::run(handle, &read(handle, &document, vhost)?, options)?;
     plan.steps.drain(..).for_each(|step| emit(to_json(&step)));
     Ok(to_json(&plan))
+}
+
+/// Tries only the users of an import, with the virtual hosts that may be their homes.
+fn check_lockout(
+    handle: &ControlHandle,
+    document: &Value,
+    vhost: Option<&str>,
+) -> Result<(), ControlError> {
+    if vhost.is_some() || document["users"].is_null() {
+        return Ok(());
+    }
+    lockout::check(handle, |mut draft| {
+        let part = |name: &str| Some((name.to_owned(), document.get(name)?.clone()));
+        let users = Value::Object(["vhosts", "users"].into_iter().filter_map(part).collect());
+        let users = Definitions::new(&users, None).map_err(ControlError::Invalid)?;
+        let Ok(_) = users
+            .with_password_rule(password_rule(handle)?)
+            .import(&mut draft);
+        Ok(draft)
+    })
 }
 
 fn check_authorization(handle: &ControlHandle, document: &Value) -> Result<(), ControlError> {

@@ -67,6 +67,7 @@ mod hold;
 pub mod kinds;
 pub mod last_backup;
 pub mod lists;
+mod lockout;
 mod login_check;
 mod machine_version;
 mod memory;

@@ -30,6 +30,7 @@ use server::setup::users::{
 use super::changes::change_in;
 use super::lists::scope;
 use crate::error::ControlError;
+use crate::lockout;
 use crate::login_check;
 use crate::memory;
 use crate::rabbitmq::limits;
@@ -82,7 +83,7 @@ pub(super) fn set_users(handle: &ControlHandle, list: &UserList) -> Result<(), C
         let Ok(tried) = ApplyChanges::apply(&mut draft, some.to_vec());
         Result::<(), _>::from_iter(tried)?;
     }
-    drop(draft);
+    lockout::check(handle, |_| Ok(draft))?;
     let mut server = handle;
     after_command(handle, || {
         for some in changes.chunks(CHANGES_AT_ONCE) {
@@ -222,6 +223,11 @@ fn set_user(
 }
 
 fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {
+    lockout::check(handle, |mut draft| {
+        // The change itself reports its refusal.
+        let Ok(_) = ApplyChanges::apply(&mut draft, vec![(NamespaceId::DEFAULT, change.clone())]);
+        Ok(draft)
+    })?;
     after_command(handle, || {
         change_in(handle, NamespaceId::DEFAULT, change).map(drop)
     })

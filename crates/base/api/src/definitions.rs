@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::definitions_plan::FieldChange;
 use crate::field;
 use crate::ignored::quoted_key;
 use crate::question::Question;
@@ -30,6 +31,9 @@ pub struct DefinitionNote {
     pub category: String,
     pub vhost: Option<String>,
     pub name: String,
+    /// The old and new values of a changed object.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<FieldChange>,
     /// Why it is approximated or refused.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -100,6 +104,7 @@ pub fn repeated_key(text: &[u8]) -> Option<DefinitionNote> {
         category: "definitions".to_owned(),
         vhost: None,
         name: String::new(),
+        fields: Vec::new(),
         reason: format!("key {key} is repeated in one object: only its last value is used"),
         is_noticed: false,
         differs: false,

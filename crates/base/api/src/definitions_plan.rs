@@ -101,7 +101,7 @@ impl PlanAction {
 }
 
 /// A value that is not set is null, and a secret is `****`.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FieldChange {
     /// Such as `arguments.x-message-ttl`.

@@ -179,7 +179,7 @@ pub(super) fn is_default(user: &UserSpec) -> bool {
 }
 
 /// The password of a default user is its name.
-pub(super) fn has_default_password(user: &UserSpec) -> bool {
+pub(crate) fn has_default_password(user: &UserSpec) -> bool {
     password::verify(user.name.as_bytes(), &user.password_hash)
 }
 

@@ -434,6 +434,7 @@ impl ImportReport {
             category: category.to_owned(),
             vhost: text("vhost"),
             name: name.unwrap_or_default(),
+            fields: Vec::new(),
             reason,
             is_noticed,
             differs: false,

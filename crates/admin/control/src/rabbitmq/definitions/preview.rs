@@ -10,6 +10,7 @@ use api::definitions::{DefinitionNote, DefinitionOutcome};
 use broker::topology::Topology;
 use serde_json::Value;
 
+use super::apply::snapshot::differences;
 use super::export::Export;
 use super::import::{Definitions, ImportReport};
 use super::key::DefinedKey;
@@ -33,9 +34,12 @@ pub(super) fn changes(
     // Others are consequences, such as the permissions of administrators in a new virtual host.
     let named = objects(after).filter(|(key, _)| definitions.has(&key.category));
     let changes = named.filter_map(|(key, object)| {
-        let outcome = match known.get(&key) {
-            None => DefinitionOutcome::Created,
-            Some(known) if *known != object => DefinitionOutcome::Changed,
+        let (outcome, fields) = match known.get(&key) {
+            None => (DefinitionOutcome::Created, Vec::new()),
+            Some(known) if *known != object => (
+                DefinitionOutcome::Changed,
+                differences(Some(known), Some(&object)),
+            ),
             Some(_) => return None,
         };
         Some(DefinitionNote {
@@ -43,6 +47,7 @@ pub(super) fn changes(
             category: key.category,
             vhost: key.vhost,
             name: key.name,
+            fields,
             reason: String::new(),
             is_noticed: false,
             differs: false,

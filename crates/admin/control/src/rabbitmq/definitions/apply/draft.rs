@@ -512,6 +512,12 @@ impl<'a> Draft<'a> {
                 return Some("the last administrator must stay one".to_owned());
             }
         }
+        if self.planner.applicant.id.as_ref() == Some(&old.name)
+            && new.password_hash.is_empty()
+            && !old.password_hash.is_empty()
+        {
+            return Some("the administrator who applies a file must keep a password".to_owned());
+        }
         let other = self
             .other_vhost_of(&key.name)
             .filter(|_| !self.file.pruned.is_empty())?;

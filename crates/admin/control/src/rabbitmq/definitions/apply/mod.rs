@@ -24,7 +24,7 @@ mod draft;
 mod file;
 mod in_place;
 mod prune;
-mod snapshot;
+pub(super) mod snapshot;
 #[cfg(test)]
 mod tests;
 

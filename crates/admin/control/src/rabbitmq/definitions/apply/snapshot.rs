@@ -63,7 +63,7 @@ pub(super) fn take(topology: &Topology, file: &DefinedFile) -> Snapshot {
 }
 
 /// `None` for an object that does not exist. Of a new or removed one, the empty values are left out.
-pub(super) fn differences(old: Option<&Value>, new: Option<&Value>) -> Vec<FieldChange> {
+pub(crate) fn differences(old: Option<&Value>, new: Option<&Value>) -> Vec<FieldChange> {
     let is_whole = old.is_none() || new.is_none();
     let [old, new] = [old, new].map(|object| {
         let mut fields = BTreeMap::new();
