@@ -12,6 +12,7 @@
 //! - [`console`]: the files of the console's page, which uses this API only. [`events`]: when it
 //!   should ask again.
 //! - [`guides`]: the documentation as web pages.
+//! - [`conditions`]: versions of objects, and the changes that depend on them.
 //! - [`list`], [`columns`]: sort, page and fields of lists.
 //! - [`client_refusal`]: the errors of requests that declare, publish and get as a client of the user.
 //! - [`activemq`]: ActiveMQ's HTTP API, at a port of its own.
@@ -42,6 +43,7 @@ mod bridges;
 mod brokers;
 mod client_refusal;
 mod columns;
+mod conditions;
 mod connections;
 mod console;
 mod cors;

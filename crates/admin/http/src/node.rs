@@ -16,6 +16,7 @@ use server::nodes::forwarding::Forwarding;
 use super::activemq::JolokiaPolicy;
 use super::bridges::RunningTests;
 use super::brokers::BrokerSurveys;
+use super::conditions::ConditionalChanges;
 use super::events::ConsoleEvents;
 use super::flow_graph::FlowSurveys;
 use super::login::{ApiUser, KnownUsers, Logins};
@@ -39,6 +40,7 @@ pub(super) struct ApiNode {
     pub statistics: Statistics,
     pub flow_surveys: FlowSurveys,
     pub bridge_tests: RunningTests,
+    pub conditional_changes: ConditionalChanges,
     pub broker_surveys: BrokerSurveys,
     pub mechanisms: Vec<&'static str>,
     /// Names that RocketMQ's clients and tools see.
@@ -80,6 +82,7 @@ impl ApiNode {
             events: ConsoleEvents::default(),
             statistics: Statistics::default(),
             flow_surveys: FlowSurveys::default(),
+            conditional_changes: ConditionalChanges::default(),
             bridge_tests: RunningTests::default(),
             broker_surveys: BrokerSurveys::default(),
             mechanisms: config

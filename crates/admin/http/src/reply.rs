@@ -11,8 +11,8 @@ use api::rabbitmq::{HealthCheck, HealthStatus, RabbitError};
 use api::schema::{AnswerLines, BodyShape, Described, EventStream, PlainText, RowList};
 use axum::body::{Body, Bytes};
 use axum::http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION,
-    SET_COOKIE, VARY, WARNING,
+    ALLOW, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, HeaderName, HeaderValue,
+    LOCATION, SET_COOKIE, VARY, WARNING,
 };
 use axum::http::{Response, StatusCode};
 use serde::Serialize;
@@ -319,6 +319,13 @@ impl EncodedReply {
     pub fn with_warnings(self, warnings: RequestWarnings) -> EncodedReply {
         let headers = warnings.into_headers();
         headers.fold(self, |reply, text| reply.with(WARNING, &text))
+    }
+
+    pub fn with_version(self, version: Option<String>) -> EncodedReply {
+        match version {
+            Some(version) => self.with(ETAG, &format!("\"{version}\"")),
+            None => self,
+        }
     }
 
     /// A value that no header can have is left out.

@@ -441,7 +441,7 @@ impl Api {
                 error.into_reply()
             }
             (_, Some(operation)) => {
-                let response = self.run(operation, path, parts, body, check).await;
+                let response = self.run(route, operation, path, parts, body, check).await;
                 return response.unwrap_or_else(|error| error.into_reply().into_response());
             }
         };
@@ -482,6 +482,7 @@ impl Api {
     /// Finds out who asks before it reads the body.
     async fn run(
         &self,
+        route: &'static ApiRoute,
         operation: &'static ApiOperation,
         path: &RawPathParams,
         parts: Parts,
@@ -557,7 +558,8 @@ impl Api {
             .set(request.head.origin.is_none().then_some(early));
         let run = move || {
             let _slot = slot;
-            let result = (operation.run.call)(&request);
+            let node = Arc::clone(&request.node);
+            let result = node.conditional_changes.run(route, operation, &mut request);
             let result = request.user.unless_undecided(result);
             request.early.set(None);
             match &result {

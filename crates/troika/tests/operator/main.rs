@@ -36,6 +36,7 @@ mod federation_links;
 mod fleets;
 mod forced_cleaning;
 mod formation;
+mod forms;
 mod forwarding;
 mod grpc;
 mod health_checks;

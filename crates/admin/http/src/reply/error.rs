@@ -95,6 +95,11 @@ impl ApiError {
         )
     }
 
+    /// A [condition](crate::conditions) in the headers is not met.
+    pub fn unmet(kind: &'static str, reason: &str) -> ApiError {
+        ApiError::new(StatusCode::PRECONDITION_FAILED, kind, reason)
+    }
+
     pub fn too_many(reason: &str) -> ApiError {
         ApiError::new(StatusCode::TOO_MANY_REQUESTS, "too_many_requests", reason)
     }
