@@ -1,7 +1,11 @@
 //! AMQP methods in the name of a user of the HTTP API: declare, bind, publish, get. The server
 //! decides as for every AMQP client.
+//!
+//! A session that has done its work is [kept](server::mailbox::kept_clients) for the next request. One that is dropped
+//! closes its connection.
 
 use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -9,12 +13,15 @@ use amqp::client::{AmqpClient, AmqpClientOptions, close};
 use amqp::{AmqpEvent, BasicProperties, ChannelNumber, Method, ReplyCode, Table, encode};
 use gateway::frontend::Peer;
 use server::mailbox::ControlHandle;
+use server::mailbox::kept_clients::{ClientKey, KeepingTerms};
 use server::mailbox::local_client;
 
 const CHANNEL: ChannelNumber = ChannelNumber(1);
 /// A publish waits as long for its confirm, for example while an alarm blocks publishers.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
 const READ_BYTES: usize = 16 << 10;
+/// A session that has received more is not kept, because its buffers may have grown.
+const KEPT_INPUT_BYTES_MAX: usize = 64 << 10;
 /// The longest name in a method.
 pub const NAME_BYTES_MAX: usize = 255;
 
@@ -25,6 +32,8 @@ pub struct LocalUser<'a> {
     pub vhost: &'a str,
     /// The user's connection to this process.
     pub peer: Peer,
+    /// `None` if the session must end with the request.
+    pub terms: Option<KeepingTerms>,
 }
 
 /// A connection with one channel.
@@ -32,6 +41,10 @@ pub struct AmqpSession {
     stream: UnixStream,
     client: AmqpClient,
     out: Vec<u8>,
+    /// Where it may be kept, and for which requests.
+    keeper: Option<(ControlHandle, ClientKey)>,
+    /// In this request.
+    input_bytes: usize,
 }
 
 /// Why a method has no answer.
@@ -46,8 +59,32 @@ pub enum AmqpFailure {
 }
 
 impl AmqpSession {
-    /// Enters the user's virtual host.
+    /// A session in the user's virtual host, for a request that does not publish.
     pub fn open(user: &LocalUser<'_>) -> Result<AmqpSession, AmqpFailure> {
+        AmqpSession::kept_or_new(user, false)
+    }
+
+    /// A session for a request that only publishes. Its channel may be in confirm mode already.
+    pub fn open_publisher(user: &LocalUser<'_>) -> Result<AmqpSession, AmqpFailure> {
+        AmqpSession::kept_or_new(user, true)
+    }
+
+    fn kept_or_new(user: &LocalUser<'_>, publishes: bool) -> Result<AmqpSession, AmqpFailure> {
+        let key = user.terms.map(|terms| ClientKey {
+            peer: user.peer,
+            user: user.identity.clone(),
+            terms,
+            publishes,
+        });
+        let kept = key
+            .as_ref()
+            .and_then(|key| user.handle.kept_clients().take(key));
+        let mut session = kept.map_or_else(|| AmqpSession::connect(user), Ok)?;
+        session.keeper = key.map(|key| (user.handle.clone(), key));
+        Ok(session)
+    }
+
+    fn connect(user: &LocalUser<'_>) -> Result<AmqpSession, AmqpFailure> {
         // The login of a stored user refuses that itself.
         let identity = user.identity;
         if identity.backend().is_some() && identity.has_tag(config::activemq::ACTIVEMQ_ONLY_TAG) {
@@ -76,12 +113,18 @@ impl AmqpSession {
             stream: stream.map_err(AmqpFailure::NoAnswer)?,
             client,
             out,
+            keeper: None,
+            input_bytes: 0,
         };
         session.wait_for_method(|method| matches!(method, Method::ConnectionOpenOk))?;
-        session.call(&Method::ChannelOpen, |method| {
-            matches!(method, Method::ChannelOpenOk)
-        })?;
+        session.open_channel()?;
         Ok(session)
+    }
+
+    fn open_channel(&mut self) -> Result<(), AmqpFailure> {
+        self.call(&Method::ChannelOpen, |method| {
+            matches!(method, Method::ChannelOpenOk)
+        })
     }
 
     /// Executes a method without content.
@@ -105,6 +148,7 @@ impl AmqpSession {
         properties: &BasicProperties<'_>,
         body: &[u8],
     ) {
+        self.keeper.take_if(|(_, key)| !key.publishes);
         let out = &mut self.out;
         self.client.content(CHANNEL, method, properties, body, out);
     }
@@ -133,6 +177,7 @@ impl AmqpSession {
                 other => other,
             };
             let count = count.map_err(AmqpFailure::NoAnswer)?;
+            self.input_bytes += count;
             let client = &mut self.client;
             client.receive(&chunk[..count], &mut self.out, |event, _| {
                 check_closed(event)?;
@@ -145,10 +190,35 @@ impl AmqpSession {
         }
     }
 
-    /// Closes the connection, and waits until everything before has taken effect.
+    /// Closes the channel, which returns its unsettled messages, and waits until everything before has taken effect.
     pub fn finish(mut self) -> Result<(), AmqpFailure> {
-        encode::method(&mut self.out, ChannelNumber::CONNECTION, &CLOSE);
-        self.wait_for_method(|method| matches!(method, Method::ConnectionCloseOk))
+        let close = Method::ChannelClose {
+            reply_code: ReplyCode::ReplySuccess.code(),
+            reply_text: "done",
+            class_id: 0,
+            method_id: 0,
+        };
+        self.call(&close, |method| matches!(method, Method::ChannelCloseOk))?;
+        if self.keeper.is_some() && self.open_channel().is_ok() {
+            self.keep();
+        }
+        Ok(())
+    }
+
+    /// Ends the request. It must have all its answers, and no unsettled message.
+    pub fn keep(mut self) {
+        if let Some((handle, key)) = self.keeper.take()
+            && self.input_bytes <= KEPT_INPUT_BYTES_MAX
+        {
+            (self.out, self.input_bytes) = (Vec::new(), 0);
+            handle.kept_clients().keep(key, self);
+        }
+    }
+}
+
+impl AsFd for AmqpSession {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.as_fd()
     }
 }
 
@@ -189,7 +259,7 @@ fn check_closed(event: &AmqpEvent<'_>) -> Result<(), AmqpFailure> {
 }
 
 impl Drop for AmqpSession {
-    /// The server then logs no lost connection. After [`AmqpSession::finish`] it has closed already.
+    /// The server then logs no lost connection.
     fn drop(&mut self) {
         let mut out = Vec::new();
         encode::method(&mut out, ChannelNumber::CONNECTION, &CLOSE);

@@ -75,7 +75,10 @@ impl ObjectChange<'_> {
     /// Makes the change as a client of the user. The caller refuses names and keys that are longer
     /// than [`NAME_BYTES_MAX`](crate::amqp_session::NAME_BYTES_MAX).
     pub fn by_user(&self, user: &LocalUser<'_>) -> Result<(), AmqpFailure> {
-        AmqpSession::open(user)?.call(&self.method(), is_answer)
+        let mut session = AmqpSession::open(user)?;
+        session.call(&self.method(), is_answer)?;
+        session.keep();
+        Ok(())
     }
 
     fn method(&self) -> Method<'_> {

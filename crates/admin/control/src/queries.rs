@@ -173,6 +173,7 @@ pub struct Overview {
     pub limits: AlarmLimits,
     pub usage: ResourceUsage,
     pub ports: PortClosures,
+    /// Without the connections of the HTTP APIs to this server, which no list has.
     pub connections: usize,
     pub connections_max: usize,
     /// Since the start, with those that are open.
@@ -207,7 +208,8 @@ pub fn overview(view: &mut LoopView<'_>) -> Overview {
         limits: view.monitor.limits(),
         usage: view.monitor.measure(),
         ports: view.ports.clone(),
-        connections: view.event_loop.connections.count(),
+        connections: view.event_loop.connections.count()
+            - view.event_loop.connections.local_count(),
         connections_max: (view.event_loop.connections).connections_max(&view.config.limits),
         connections_opened: view.event_loop.connections.opened(),
         churn: frontends::rabbitmq(view)

@@ -183,14 +183,14 @@ pub(super) fn admit(
     mut head: RequestHead,
     change: Option<&RequestedChange>,
     check: UserCheck,
-    turn: LoginTurn,
+    mut turn: LoginTurn,
 ) -> Result<ApiRequest, ApiError> {
     let own = &node.control.handle;
     let (mut outage, mut is_configured) = (None, false);
     let (handle, topology, forwarding) = match &check {
         UserCheck::Here => {
             let handle = own.within_lead()?;
-            let topology = handle.topology()?;
+            let topology = turn.topology.take().map_or_else(|| handle.topology(), Ok)?;
             (handle, topology, None)
         }
         UserCheck::ByLeader(_) => {

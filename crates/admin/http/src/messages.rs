@@ -47,7 +47,8 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
     request.warn_of_unknown(properties, &PROPERTIES);
     let headers = headers(properties)?;
     let properties = read_properties(properties, &headers)?;
-    let mut session = AmqpSession::open(&request.local_user()).map_err(refused_message)?;
+    let mut session =
+        AmqpSession::open_publisher(&request.local_user()).map_err(refused_message)?;
     let namespace = scope.map(|scope| scope.namespace());
     if let Some((limit, text)) = lasting_block(&request.topology, namespace, &request.user) {
         return Err(ApiError::unavailable(text).at(limit));
@@ -76,7 +77,9 @@ pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
         },
         _ => None,
     });
-    match is_stored.map_err(refused_message)? {
+    let is_stored = is_stored.map_err(refused_message)?;
+    session.keep();
+    match is_stored {
         true => Ok(ApiReply::json(&RabbitPublished { routed: is_routed })),
         false => Err(ApiError::bad_request(
             "rejected Unable to publish message. Check queue limits.",

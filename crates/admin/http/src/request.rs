@@ -30,6 +30,7 @@ use gateway::frontend::{Peer, Protocol};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use server::auth::login_throttle::GuessCount;
+use server::mailbox::kept_clients::KeepingTerms;
 use server::mailbox::{ControlAuthor, ControlHandle};
 use server::nodes::forwarding::Forwarding;
 
@@ -329,7 +330,11 @@ impl ApiRequest {
 
     /// The user as an AMQP client in the virtual host of the path.
     pub fn local_user(&self) -> LocalUser<'_> {
+        let terms = |scope: TopologyScope<'_>| {
+            KeepingTerms::of(&self.topology, &self.user.identity, scope.namespace())
+        };
         LocalUser {
+            terms: self.scope().and_then(terms),
             handle: &self.handle,
             identity: &self.user.identity,
             vhost: self.path("vhost"),

@@ -259,11 +259,12 @@ impl Drop for HttpService {
     }
 }
 
-/// Takes statistics for as long as the server runs.
+/// Takes statistics, and closes the idle local clients, for as long as the server runs.
 async fn sample(node: Arc<ApiNode>) {
     let mut ticks = interval(statistics::INTERVAL);
     loop {
         ticks.tick().await;
+        node.control.handle.kept_clients().close_all();
         let node = Arc::clone(&node);
         let sample = move || {
             let sampled = node.statistics.sample(&node).map(|()| node.events.notify());
@@ -370,6 +371,7 @@ async fn serve(
     if connection.await.is_err_and(|it| it.is_parse_too_large()) {
         node.count(Some(HEAD), None, &peer);
     }
+    node.control.handle.kept_clients().close_of(peer.remote);
 }
 
 fn router(api: &Arc<Api>, pages: &WebPages) -> Router {
@@ -515,8 +517,15 @@ impl Api {
             _ => self.session_login(&head).await,
         };
         let requested = change.clone();
+        // The refusal of a change waits for the audit log.
+        let is_immediate =
+            login.topology.is_some() && change.is_none() && matches!(check, UserCheck::Here);
         let admit = move || admit(node, operation, head, requested.as_ref(), check, login);
-        let mut request = spawn_blocking(admit).await.map_err(failed)??;
+        let mut request = if is_immediate {
+            admit()?
+        } else {
+            spawn_blocking(admit).await.map_err(failed)??
+        };
         let origin = request.head.origin.as_ref();
         if origin.is_some_and(|origin| origin.target == ForwardTarget::Admission) {
             let user = AdmittedUser::of(&request);
@@ -561,7 +570,6 @@ impl Api {
             let node = Arc::clone(&request.node);
             let result = node.conditional_changes.run(route, operation, &mut request);
             let result = request.user.unless_undecided(result);
-            request.early.set(None);
             match &result {
                 Ok(_) => request.warnings.add_unused(&request.head.query),
                 Err(error) => request.count(error.limit()),
@@ -574,13 +582,15 @@ impl Api {
                 (None, _) => {}
             }
             let reply = result.unwrap_or_else(ApiError::into_reply);
-            reply.with_warnings(request.warnings)
+            // Dropping the sender here would wake the connection's thread once more.
+            (reply.with_warnings(request.warnings), request.early)
         };
         let running = spawn_blocking(run);
-        if let Ok(response) = streamed.await {
-            return Ok(response);
-        }
-        let reply = running.await.map_err(failed)?;
+        let (reply, _) = tokio::select! {
+            biased;
+            Ok(response) = streamed => return Ok(response),
+            done = running => done.map_err(failed)?,
+        };
         Ok(memory.charge_answer(reply.into_response()).await)
     }
 

@@ -13,7 +13,9 @@
 //! Deliveries to a session pause while its thread has too many unread records.
 
 mod cluster;
+pub mod kept_clients;
 pub mod known_heads;
+mod lent_topology;
 mod limits;
 pub mod local_client;
 mod role;
@@ -42,7 +44,9 @@ use crate::mailbox::local_client::LocalClient;
 use crate::nodes::affiliation::NodeTransition;
 use crate::reactor::{PortClosures, ServerEventLoop};
 use crate::system::alarm::ResourceMonitor;
+use kept_clients::KeptClients;
 use known_heads::KnownHeads;
+use lent_topology::LentTopology;
 use role::{LeadClaim, SharedRole};
 use workers::AnswerCompletion;
 
@@ -112,6 +116,8 @@ pub struct ControlHandle {
     node: Arc<NodeIdentity>,
     rewriting: Arc<Mutex<()>>,
     known_heads: Arc<Mutex<KnownHeads>>,
+    kept_clients: Arc<KeptClients>,
+    lent_topology: Arc<LentTopology>,
     author: Option<Arc<ControlAuthor>>,
 }
 
@@ -133,6 +139,9 @@ pub struct ControlMailbox {
     waker: Arc<Waker>,
     sessions: ControlSessions,
     local_clients: Vec<LocalClient>,
+    pub(crate) kept_clients: Arc<KeptClients>,
+    lent_topology: Arc<LentTopology>,
+    is_lending: bool,
     answers: Vec<PendingAnswer>,
     /// Who has sent the query that runs.
     asker: Option<QueryAsker>,
@@ -168,6 +177,8 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         node,
         rewriting: Arc::default(),
         known_heads: Arc::default(),
+        kept_clients: Arc::default(),
+        lent_topology: Arc::default(),
         author: None,
     };
     let mailbox = ControlMailbox {
@@ -179,6 +190,9 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         waker,
         sessions: ControlSessions::default(),
         local_clients: Vec::new(),
+        kept_clients: Arc::clone(&handle.kept_clients),
+        lent_topology: Arc::clone(&handle.lent_topology),
+        is_lending: false,
         answers: Vec::new(),
         asker: None,
         turn_observer: None,
@@ -279,6 +293,16 @@ impl ControlHandle {
     /// Like [`ControlHandle::topology`], but also without a lead, where it may be stale.
     pub fn topology_in_any_role(&self) -> Result<Topology, LoopEnded> {
         self.ask_in_any_role(|view| view.event_loop.engine.topology().clone())
+    }
+
+    /// The present topology, if it is available without a query. Queries that were only sent may not have run yet.
+    pub fn lent_topology(&self) -> Option<Topology> {
+        let is_single = self.role.lock().role == NodeRole::Single;
+        is_single.then(|| self.lent_topology.copy())?
+    }
+
+    pub fn kept_clients(&self) -> &KeptClients {
+        &self.kept_clients
     }
 
     /// Held by a thread that reads an object, changes a part of it, and stores the whole. Else it
@@ -450,6 +474,17 @@ impl ControlMailbox {
         }
     }
 
+    /// The event loop begins to wait. [`ControlMailbox::take_topology_back`] must follow before it does anything else.
+    pub(crate) fn lend_topology(&mut self, topology: &Topology) {
+        self.is_lending = self.lent_topology.lend(topology);
+    }
+
+    pub(crate) fn take_topology_back(&mut self) {
+        if std::mem::take(&mut self.is_lending) {
+            self.lent_topology.take_back();
+        }
+    }
+
     pub fn take_local_clients(&mut self) -> Vec<LocalClient> {
         std::mem::take(&mut self.local_clients)
     }
@@ -483,6 +518,7 @@ impl ControlMailbox {
         self.role.lock().lead += 1;
         self.sessions.open.clear();
         self.local_clients.clear();
+        self.kept_clients.close_all();
         self.set_paused(false);
     }
 }

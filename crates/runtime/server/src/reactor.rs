@@ -368,6 +368,7 @@ impl Reactor {
         self.keep_dialling();
         self.check_passwords();
         self.turn()?;
+        self.review_kept_clients();
         self.mailbox.deliver(&mut self.event_loop);
         Ok(())
     }
@@ -402,7 +403,16 @@ impl Reactor {
     }
 
     fn turn(&mut self) -> Result<(), ServerError> {
-        let timeout = self.poll_for(Reactor::timeout)?;
+        let timeout = self.poll_for(|reactor| {
+            let timeout = reactor.timeout();
+            if timeout != Some(Duration::ZERO) && reactor.cluster.is_none() {
+                let topology = reactor.event_loop.engine.topology();
+                reactor.mailbox.lend_topology(topology);
+            }
+            timeout
+        });
+        self.mailbox.take_topology_back();
+        let timeout = timeout?;
         let start = Instant::now();
         self.update_now(timeout);
         self.hang_ups = 0;

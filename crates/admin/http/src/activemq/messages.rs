@@ -241,7 +241,7 @@ impl MessageRequest {
             let (kind, content) = servlet_body::posted(content_type.as_deref(), body);
             (message.kind, message.content) = (kind, Some(content.into()));
         }
-        let mut session = OpenwireSession::open(&self.user).await?;
+        let session = OpenwireSession::open_sender(&self.user).await?;
         if let Some((limit, text)) = &self.user.block {
             self.user.count(Some(*limit));
             return Ok(response(
@@ -249,7 +249,7 @@ impl MessageRequest {
                 format!("{text}\n"),
             ));
         }
-        let id = session.send(message).await?;
+        let id = session.send(&self.user, message).await?;
         let mut sent = response(StatusCode::OK, "Message sent");
         if let Ok(id) = HeaderValue::from_str(&id) {
             let name = HeaderName::from_static("messageid");

@@ -44,6 +44,7 @@ use control::queries;
 use gateway::access::ADMINISTRATOR;
 use gateway::frontend::Protocol;
 use server::mailbox::LoopEnded;
+use server::mailbox::kept_clients::KeepingTerms;
 use server::setup::users::is_built_in;
 use tokio::task::spawn_blocking;
 
@@ -100,6 +101,8 @@ struct ActivemqUser {
     block: Option<(Limit, String)>,
     /// It belongs to a web console, and the broker's clients need a login.
     is_only_of_console: bool,
+    /// `None` if the session of a send must end with the request.
+    terms: Option<KeepingTerms>,
 }
 
 /// Must be called within the runtime that serves the requests.
@@ -173,9 +176,9 @@ impl ActivemqSite {
         let (node, authorization) = (Arc::clone(&self.api.node), headers.get(AUTHORIZATION));
         let headers = authorization.map(|value| (AUTHORIZATION, value.clone()));
         let headers: HeaderMap = headers.into_iter().collect();
-        let turn = self.api.new_login(&headers, &peer).await;
+        let mut turn = self.api.new_login(&headers, &peer).await;
         let admit = move || -> Result<ActivemqUser, ApiError> {
-            let topology = node.topology()?;
+            let topology = turn.topology.take().map_or_else(|| node.topology(), Ok)?;
             let stands_for_admin = match headers.get(AUTHORIZATION) {
                 None => node.http.activemq_login_optional,
                 Some(login) => {
@@ -208,16 +211,13 @@ impl ActivemqSite {
                 return Err(ApiError::wrong_credentials());
             }
             let memory = node.memory.of_request(login.identity.id(), &topology);
-            let own = if topology.full_namespaces().is_empty() && !topology.has_publish_rates() {
-                None
-            } else {
-                namespace_of(&login, &node, &topology)?
-            };
+            let own = namespace_of(&login, &node, &topology)?;
             let block = lasting_block(&topology, own, &login);
             let is_only_of_console =
                 node.is_of_console(&login.identity)? && !node.is_open_to(&peer)?;
             Ok(ActivemqUser {
                 is_only_of_console,
+                terms: own.and_then(|id| KeepingTerms::of(&topology, &login.identity, id)),
                 node,
                 login,
                 peer,

@@ -86,6 +86,7 @@ fn operator(node: Arc<ApiNode>) -> Result<ActivemqUser, JmxFailure> {
         peer: HttpPeer::new(here, here, false),
         full_vhost: None,
         block: None,
+        terms: None,
     })
 }
 

@@ -2,6 +2,7 @@
 //! ActiveMQ client.
 
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -15,6 +16,7 @@ use openwire::{
     OpenwireIdentity, ProducerInfo, RemoveInfo, ShutdownInfo, TIGHT_STRING_BYTES_MAX, Throwable,
     TransactionId, TransactionInfo, TransactionStep, WireFormatOptions,
 };
+use server::mailbox::kept_clients::ClientKey;
 use server::mailbox::local_client;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -105,14 +107,35 @@ fn connection_id() -> String {
     format!("ID:http-{millis}-{number}")
 }
 
+fn peer_of(user: &ActivemqUser) -> Peer {
+    Peer {
+        protocol: Protocol::Openwire,
+        remote: user.peer.remote,
+        local: user.peer.local,
+    }
+}
+
+fn sender_key(user: &ActivemqUser) -> Option<ClientKey> {
+    user.terms.map(|terms| ClientKey {
+        peer: peer_of(user),
+        user: user.login.identity.clone(),
+        terms,
+        publishes: true,
+    })
+}
+
 impl OpenwireSession {
+    /// A session for [`OpenwireSession::send`]: the [kept](server::mailbox::kept_clients) one, or a new one.
+    pub async fn open_sender(user: &ActivemqUser) -> Result<OpenwireSession, OpenwireFailure> {
+        let kept = user.node.control.handle.kept_clients();
+        match sender_key(user).and_then(|key| kept.take(&key)) {
+            Some(session) => Ok(session),
+            None => OpenwireSession::open(user).await,
+        }
+    }
+
     pub async fn open(user: &ActivemqUser) -> Result<OpenwireSession, OpenwireFailure> {
-        let peer = Peer {
-            protocol: Protocol::Openwire,
-            remote: user.peer.remote,
-            local: user.peer.local,
-        };
-        let name = &user.login.name;
+        let (peer, name) = (peer_of(user), &user.login.name);
         let stream = local_client::connect(&user.node.control.handle, peer, &user.login.identity)?;
         stream.set_nonblocking(true)?;
         let options = WireFormatOptions {
@@ -203,8 +226,12 @@ impl OpenwireSession {
         self.last_number
     }
 
-    /// Sends a message and returns its id.
-    pub async fn send(&mut self, message: Message<'_>) -> Result<String, OpenwireFailure> {
+    /// Sends a message and returns its id. The session then waits for the user's next send.
+    pub async fn send(
+        mut self,
+        user: &ActivemqUser,
+        message: Message<'_>,
+    ) -> Result<String, OpenwireFailure> {
         let places = [&message.destination, &message.reply_to];
         let names = places.map(|place| place.as_ref().map(|place| &place.physical_name));
         let headers = [
@@ -226,6 +253,10 @@ impl OpenwireSession {
             ..message
         };
         self.request(OpenwireCommand::Message(message)).await?;
+        if let Some(key) = sender_key(user) {
+            self.out = Vec::new();
+            user.node.control.handle.kept_clients().keep(key, self);
+        }
         Ok(text)
     }
 
@@ -447,6 +478,12 @@ fn check_refused(command: &OpenwireCommand<'_>) -> Result<(), OpenwireFailure> {
             Err(OpenwireFailure::of(refusal.exception.as_deref()))
         }
         _ => Ok(()),
+    }
+}
+
+impl AsFd for OpenwireSession {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.as_fd()
     }
 }
 

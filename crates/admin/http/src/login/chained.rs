@@ -29,6 +29,8 @@ pub(crate) struct LoginTurn {
     pub guess: GuessCount,
     /// `None` if the stored users alone decide.
     pub chained: Option<ChainedLogin>,
+    /// The present topology, if the credentials can be checked with it and without a slow hash or a query.
+    pub topology: Option<Topology>,
 }
 
 /// The answer of a chain.
@@ -79,7 +81,14 @@ impl Api {
             }
             None => {
                 let is_slow;
-                (turn.guess, is_slow) = self.arrive(headers, peer).await;
+                if let Some(credentials) = header_credentials(headers)
+                    && let Some(topology) = self.node.control.handle.lent_topology()
+                {
+                    (turn.guess, is_slow) = self.node.logins.arrive(&credentials, &topology, peer);
+                    turn.topology = (!is_slow).then_some(topology);
+                } else {
+                    (turn.guess, is_slow) = self.arrive(headers, peer).await;
+                }
                 if is_slow {
                     turn._places = Some(self.login_turn(peer).await);
                 }

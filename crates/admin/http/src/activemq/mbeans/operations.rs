@@ -435,11 +435,11 @@ impl OperationCall<'_> {
         let message = MessageHeaders(headers).message(destination, text, DEFAULTS);
         let message = message.map_err(JmxFailure::illegal_argument)?;
         Handle::current().block_on(async {
-            let mut session = OpenwireSession::open(self.server.user).await?;
+            let session = OpenwireSession::open_sender(self.server.user).await?;
             if let Some((limit, text)) = &self.server.user.block {
                 return Err(JmxFailure::in_operation(text.as_str()).at(*limit));
             }
-            Ok(session.send(message).await?.into())
+            Ok(session.send(self.server.user, message).await?.into())
         })
     }
 
