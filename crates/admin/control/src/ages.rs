@@ -47,6 +47,9 @@ pub fn of_queues(
     handle: &ControlHandle,
     ids: &[QueueId],
 ) -> Result<Vec<Option<QueueAge>>, LoopEnded> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
     let heads = queue_heads(handle, ids)?;
     let rows = ids.iter().zip(&heads);
     let rows = rows.map(|(id, it)| Vec::from_iter(it.ready.iter().map(|at| ready(*id, *at))));
@@ -160,6 +163,9 @@ fn ready(queue: QueueId, at: Position) -> HeadPlace {
 }
 
 fn queue_heads(handle: &ControlHandle, ids: &[QueueId]) -> Result<Vec<QueueHeads>, LoopEnded> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
     let ids = ids.to_vec();
     handle.ask(move |view| {
         let node = view.event_loop.engine.node();

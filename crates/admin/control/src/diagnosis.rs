@@ -182,7 +182,8 @@ impl LeadFindings {
 pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError> {
     let (handle, pauses, logins) = (&state.handle, &*state.pauses, &state.remote_logins);
     let topology = handle.topology()?;
-    let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
+    let all = queues::all(&topology);
+    let (mut found, unnamed) = queues::find(handle, &topology, &all, pauses)?;
     found.extend(groups(state, &topology)?);
     found.extend(bridges::failing(handle, &topology)?);
     found.extend(unroutable::dropping(handle, &topology)?);
@@ -204,8 +205,8 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
             .iter()
             .filter_map(tables::nearly_full),
     );
-    found.extend(queues::dead_ends(&topology));
-    found.extend(queues::volatile_targets(&topology));
+    found.extend(queues::dead_ends(&topology, &all));
+    found.extend(queues::volatile_targets(&topology, &all));
     let users = logins.default_passwords(&topology).into_iter();
     Ok(LeadFindings {
         found,

@@ -38,10 +38,14 @@ pub(super) fn set(
 
 /// The paused queues of all virtual hosts.
 pub fn queues(topology: &Topology) -> impl Iterator<Item = &Arc<Queue>> {
-    let all = topology
-        .namespaces()
-        .flat_map(|it| topology.scope(it.id).queues());
-    all.filter(|queue| queue.spec.is_paused)
+    let mut paused = topology.paused_queues();
+    paused.sort_by_key(|queue| {
+        (
+            topology.namespace_name(queue.spec.namespace),
+            &queue.spec.name,
+        )
+    });
+    paused.into_iter()
 }
 
 /// The paused groups of all virtual hosts.

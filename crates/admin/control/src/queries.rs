@@ -59,7 +59,7 @@ pub(crate) fn queue_report(
     handle.ask(move |view| view.event_loop.engine.node().queue_report(id))
 }
 
-/// Queues that one [`queue_sizes`] looks at. It reads the index entries of many messages.
+/// Queues with messages that one [`queue_sizes`] looks at. It reads the index entries of many messages.
 pub const MEASURED_MAX: usize = 32;
 
 /// `None` for queues that do not exist.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use axum::body::{Body, Bytes};
 use axum::http::Response;
 use futures_util::stream;
-use serde_json::Value;
+use serde::Serialize;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -103,8 +103,8 @@ impl<'r, T> AnswerWriter<'r, T> {
         self.step_if_due()
     }
 
-    pub fn put_json(&mut self, value: &Value) -> Result<(), ApiError> {
-        serde_json::to_writer(&mut self.text, value).expect("a buffer accepts everything");
+    pub fn put_json(&mut self, value: &impl Serialize) -> Result<(), ApiError> {
+        serde_json::to_writer(&mut self.text, value).expect("plain data");
         self.step_if_due()
     }
 

@@ -48,6 +48,10 @@ impl Columns {
         }
     }
 
+    pub fn has_all(&self) -> bool {
+        self.0.is_none()
+    }
+
     pub fn select(&self, value: Value) -> Value {
         let Some(wanted) = &self.0 else {
             return value;

@@ -147,13 +147,21 @@ fn reply_matching(
                 .any(|name| name.to_lowercase().contains(&wanted))
         });
     }
-    let mut order = &list::NAMES[..];
     // No field of a row has this name, so the rows keep the order of the connections.
     if request.query("sort") == Some("client") {
         found.sort_by_cached_key(|it| clients::given_name(it).to_lowercase());
-        order = &[];
+    } else {
+        found.sort_by_cached_key(|it| names(request, it));
     }
-    list::reply_each(request, &found, |one| row(request, one), order)
+    list::reply_each(request, &found, |one| row(request, one), &[])
+}
+
+/// The virtual host and the name in the row of a connection, by which lists are sorted.
+fn names<'r>(request: &'r ApiRequest, connection: &ConnectionDetails) -> (Option<&'r str>, String) {
+    let vhost = connection
+        .namespace
+        .map(|id| request.topology.namespace_name(id));
+    (vhost, objects::connection_name(&connection.peer))
 }
 
 /// `None` if there is no connection with this name, or the user may not see it.
@@ -237,12 +245,19 @@ fn reply_channels(
 ) -> ApiResult<RowList<RabbitChannel>> {
     let channels = (connections.iter())
         .flat_map(|one| (0..one.report.channels.len()).map(move |at| (one, at)));
-    let channels = Vec::from_iter(channels);
+    let mut channels = Vec::from_iter(channels);
+    channels.sort_by_cached_key(|(one, at)| {
+        let (vhost, connection) = names(request, one);
+        (
+            vhost,
+            format!("{connection} ({})", one.report.channels[*at].number),
+        )
+    });
     list::reply_each(
         request,
         &channels,
         |(one, at)| channel_row(request, one, *at),
-        &list::NAMES,
+        &[],
     )
 }
 
@@ -348,7 +363,7 @@ fn reply_consumers<'c>(
         typed_arguments: None,
         ..consumer_row(request, &facts, it)
     };
-    list::reply_each(request, &found, row, &list::NAMES)
+    list::reply_each(request, &found, row, &[])
 }
 
 /// Those of the queues that the user may see. With the parameter `connection`, only those of the connection with this

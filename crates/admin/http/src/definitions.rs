@@ -37,7 +37,7 @@ pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
     let fields = export.with_authorization(entries).fields();
     for (at, (name, value, objects)) in fields.enumerate() {
         text.put(if at == 0 { b"{" } else { b"," })?;
-        text.put_json(&name.into())?;
+        text.put_json(&name)?;
         text.put(b":")?;
         if !value.is_array() {
             text.put_json(&value)?;

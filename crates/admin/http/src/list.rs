@@ -3,7 +3,8 @@
 //!
 //! The rows of many objects are expensive, so only those of the page are made, unless the list is
 //! sorted by a field that only rows have. Then the other rows are reduced to their sort keys.
-//! Rows are made a few at a time, and go to an [`AnswerWriter`].
+//! Rows are made a few at a time, and go to an [`AnswerWriter`]. A row becomes a [`Value`] only if the request sorts,
+//! filters or selects by its fields.
 
 mod sort_keys;
 
@@ -32,7 +33,7 @@ const PAGE_SIZE_MAX: usize = 500;
 const PATTERN_BYTES_MAX: usize = 1024;
 
 /// The fields by which all lists are sorted after the requested one.
-pub(super) const NAMES: [&str; 2] = fields!(RabbitQueue: vhost, name);
+const NAMES: [&str; 2] = fields!(RabbitQueue: vhost, name);
 /// The field by which all lists are filtered.
 const NAME: &str = field!(RabbitQueue, name);
 
@@ -43,14 +44,34 @@ pub(super) struct Listed<'a, T, Row> {
     pub names: fn(&T) -> [&str; 2],
     /// Makes the rows of one of the [`slices`]; `None` for one that no longer exists.
     pub rows: MakeRows<'a, T, Option<Row>>,
-    /// Makes smaller rows that have at least the field by which the list is sorted.
+    /// Makes smaller rows that have at least the field by which the list is sorted, or only the number in that field.
     pub sort_rows: Option<MakeRows<'a, T, Value>>,
 }
 
 pub(super) type MakeRows<'a, T, Row> = &'a dyn Fn(&[&T]) -> Result<Vec<Row>, ApiError>;
 
-/// Makes the rows of the objects with these indexes; `Null` for one that no longer exists.
-type RowsAt<'a> = &'a dyn Fn(&[usize]) -> Result<Vec<Value>, ApiError>;
+/// A row of any type.
+trait AnyRow {
+    fn to_value(&self) -> Value;
+    fn write(&self, text: &mut AnswerWriter<'_, EncodedRows>) -> Result<(), ApiError>;
+}
+
+impl<Row: Serialize> AnyRow for Row {
+    fn to_value(&self) -> Value {
+        to_json(self)
+    }
+
+    fn write(&self, text: &mut AnswerWriter<'_, EncodedRows>) -> Result<(), ApiError> {
+        text.put_json(self)
+    }
+}
+
+/// Makes the row of the object with this index.
+type RowAt<'a, 't> = &'a dyn Fn(usize) -> Box<dyn AnyRow + 't>;
+/// Writes the rows of the objects with these indexes, if they still exist.
+type WriteRows<'a> = &'a dyn Fn(&[usize], &mut RowWriter<'_>) -> Result<(), ApiError>;
+/// Makes the [rows to sort by](Listed::sort_rows); `Null` for an object that no longer exists.
+type SortRowsAt<'a> = &'a dyn Fn(&[usize]) -> Result<Vec<Value>, ApiError>;
 
 /// Answers with a list of rows that exist already.
 pub(super) fn reply_rows<Row: Serialize>(
@@ -71,13 +92,13 @@ pub(super) fn reply_rows_by<Row: Serialize>(
 
 /// Answers with a list whose rows need no query. Only one of them exists at a time. Without a `default_order`, the
 /// objects keep theirs.
-pub(super) fn reply_each<'t, T, Made: Serialize + Borrow<Row>, Row>(
+pub(super) fn reply_each<'t, T, Made: Serialize + Borrow<Row> + 't, Row>(
     request: &ApiRequest,
     objects: &'t [T],
     row: impl Fn(&'t T) -> Made,
     default_order: &[&str],
 ) -> ApiResult<RowList<Row>> {
-    let row = |at: usize| to_json(&row(&objects[at]));
+    let row = |at: usize| -> Box<dyn AnyRow + 't> { Box::new(row(&objects[at])) };
     encode_rows(request, objects.len(), &row, default_order).map(ApiReply::into_rows)
 }
 
@@ -103,10 +124,13 @@ pub(super) fn reply_weighed<T, Row: Serialize>(
     let objects = &listed.objects;
     let at = |indexes: &[usize]| -> Vec<&T> { indexes.iter().map(|at| &objects[*at]).collect() };
     let names: Vec<_> = objects.iter().map(listed.names).collect();
-    let rows = |indexes: &[usize]| Ok((listed.rows)(&at(indexes))?.iter().map(to_json).collect());
+    let rows = |indexes: &[usize], text: &mut RowWriter<'_>| -> Result<(), ApiError> {
+        let rows = (listed.rows)(&at(indexes))?;
+        rows.iter().flatten().try_for_each(|row| text.add(row))
+    };
     let sort_rows = |indexes: &[usize]| match listed.sort_rows {
         Some(sort_rows) => sort_rows(&at(indexes)),
-        None => rows(indexes),
+        None => Ok((listed.rows)(&at(indexes))?.iter().map(to_json).collect()),
     };
     let bytes = |at: usize| bytes(&objects[at]);
     encode_listed(request, &names, &bytes, &rows, &sort_rows).map(ApiReply::into_rows)
@@ -132,7 +156,7 @@ pub(super) fn reply_plain_page<Row: Serialize>(
         total += count;
     }
     let mut text = RowWriter::new(request, Some(page.fields(total, total)?))?;
-    all.iter().try_for_each(|row| text.add(to_json(row)))?;
+    all.iter().try_for_each(|row| text.add(row))?;
     Ok(Some(text.finish()?.into_rows()))
 }
 
@@ -141,7 +165,7 @@ pub(super) fn reply_plain_page<Row: Serialize>(
 fn encode_rows(
     request: &ApiRequest,
     count: usize,
-    row: &dyn Fn(usize) -> Value,
+    row: RowAt<'_, '_>,
     default_order: &[&str],
 ) -> ApiResult<EncodedRows> {
     let order = ListOrder::of(request);
@@ -149,17 +173,22 @@ fn encode_rows(
     fields.extend(default_order);
     let mut indexes: Vec<usize> = (0..count).collect();
     if !fields.is_empty() {
-        let mut keys = ChargedKeys::new(&request.memory);
-        (0..count).try_for_each(|at| keys.add(&row(at), &fields))?;
+        let mut keys = ChargedKeys::new(&request.memory, &fields);
+        (0..count).try_for_each(|at| keys.add(&row(at).to_value()))?;
         keys.sort(&mut indexes);
     }
     if order.is_reversed {
         indexes.reverse();
     }
-    let name = |at: &usize| row(*at)[NAME].as_str().unwrap_or_default().to_owned();
+    let name = |at: &usize| {
+        row(*at).to_value()[NAME]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
     let page = PageRequest::of(request)?;
     let is_filtered = page.as_ref().is_some_and(|page| page.name.is_some());
-    if is_filtered && count > 0 && row(0).get(NAME).is_none() {
+    if is_filtered && count > 0 && row(0).to_value().get(NAME).is_none() {
         let warning = "parameter \"name\" finds nothing: the objects of this list have no name";
         request.warnings.add(warning.to_owned());
     }
@@ -167,7 +196,7 @@ fn encode_rows(
         .map(|page| page.select(&mut indexes, name))
         .transpose()?;
     let mut text = RowWriter::new(request, page)?;
-    indexes.into_iter().try_for_each(|at| text.add(row(at)))?;
+    indexes.into_iter().try_for_each(|at| text.add(&*row(at)))?;
     text.finish()
 }
 
@@ -176,27 +205,28 @@ fn encode_listed(
     request: &ApiRequest,
     names: &[[&str; 2]],
     bytes: &dyn Fn(usize) -> usize,
-    rows: RowsAt<'_>,
-    sort_rows: RowsAt<'_>,
+    rows: WriteRows<'_>,
+    sort_rows: SortRowsAt<'_>,
 ) -> ApiResult<EncodedRows> {
     let order = ListOrder::of(request);
     let mut indexes: Vec<usize> = (0..names.len()).collect();
-    match order.field.filter(|field| !NAMES.contains(field)) {
-        None => indexes.sort_by_key(|at| {
-            let [vhost, name] = names[*at];
-            match order.field {
-                Some(NAME) => (name, vhost),
-                _ => (vhost, name),
-            }
-        }),
+    let by_names = |one: &usize, other: &usize| match order.field {
+        Some(NAME) => names[*one].iter().rev().cmp(names[*other].iter().rev()),
+        _ => names[*one].cmp(&names[*other]),
+    };
+    let keys = match order.field.filter(|field| !NAMES.contains(field)) {
+        None => None,
         Some(field) => {
-            let fields = [field, NAMES[0], NAMES[1]];
-            let mut keys = ChargedKeys::new(&request.memory);
+            let mut keys = ChargedKeys::new(&request.memory, &[field]);
             for slice in slices(&indexes, bytes) {
-                (sort_rows(slice)?.iter()).try_for_each(|row| keys.add(row, &fields))?;
+                sort_rows(slice)?.iter().try_for_each(|row| keys.add(row))?;
             }
-            keys.sort(&mut indexes);
+            Some(keys)
         }
+    };
+    indexes.sort_by(by_names);
+    if let Some(keys) = keys {
+        keys.sort(&mut indexes);
     }
     if order.is_reversed {
         indexes.reverse();
@@ -207,9 +237,7 @@ fn encode_listed(
     let page = page.transpose()?;
     let mut text = RowWriter::new(request, page)?;
     for slice in slices(&indexes, bytes) {
-        let rows = rows(slice)?.into_iter();
-        rows.filter(|row| !row.is_null())
-            .try_for_each(|row| text.add(row))?;
+        rows(slice, &mut text)?;
     }
     text.finish()
 }
@@ -374,12 +402,15 @@ impl<'r> RowWriter<'r> {
         })
     }
 
-    fn add(&mut self, row: Value) -> Result<(), ApiError> {
+    fn add(&mut self, row: &dyn AnyRow) -> Result<(), ApiError> {
         if self.count > 0 {
             self.text.put(b",")?;
         }
         self.count += 1;
-        self.text.put_json(&self.columns.select(row))
+        if self.columns.has_all() {
+            return row.write(&mut self.text);
+        }
+        self.text.put_json(&self.columns.select(row.to_value()))
     }
 
     fn finish(mut self) -> ApiResult<EncodedRows> {

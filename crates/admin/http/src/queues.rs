@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use amqp::TableRef;
+use api::field;
 use api::json::to_json;
 use api::rabbitmq::{RabbitQueue, RabbitQueueDetails};
 use api::schema::RowList;
-use api::{field, fields};
 use broker::command_batch::DeleteCondition;
+use broker::event::QueueStatus;
 use broker::topology::{Queue, QueueType};
 use control::object_change::ObjectChange;
 use control::queries;
@@ -25,9 +26,17 @@ use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use super::statistics::RequestedSamples;
 
+type StatusField = (&'static str, fn(&QueueStatus) -> u64);
+
 /// The fields of a queue's row that its status has.
-const STATUS_FIELDS: [&str; 4] =
-    fields!(RabbitQueue: messages, messages_ready, messages_unacknowledged, consumers);
+const STATUS_FIELDS: [StatusField; 4] = [
+    (field!(RabbitQueue, messages), QueueStatus::messages),
+    (field!(RabbitQueue, messages_ready), |it| it.ready),
+    (field!(RabbitQueue, messages_unacknowledged), |it| {
+        it.unsettled
+    }),
+    (field!(RabbitQueue, consumers), |it| it.consumers.into()),
+];
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitQueue>> {
     list_where(request, |_| true)
@@ -37,9 +46,10 @@ fn list_where(
     request: &ApiRequest,
     is_wanted: impl Fn(&Queue) -> bool,
 ) -> ApiResult<RowList<RabbitQueue>> {
-    let by_status = request
-        .query("sort")
-        .is_some_and(|field| STATUS_FIELDS.contains(&field));
+    let sort = request.query("sort");
+    let by_status = STATUS_FIELDS
+        .into_iter()
+        .find(|(field, _)| Some(*field) == sort);
     let queues = request.scopes()?.into_iter().flat_map(|scope| {
         let vhost = request.vhost_name(scope);
         scope.client_queues().map(move |queue| (vhost, queue))
@@ -53,8 +63,8 @@ fn list_where(
         )
     };
     let sort_rows: MakeRows<'_, (&str, &Arc<Queue>), Value> = &|slice| match by_status {
-        true => status_rows(request, slice),
-        false => Ok(rows_of(slice, None)?.iter().map(to_json).collect()),
+        Some((_, number)) => status_numbers(request, slice, number),
+        None => Ok(rows_of(slice, None)?.iter().map(to_json).collect()),
     };
     let listed = Listed {
         objects: queues.filter(|(_, queue)| is_wanted(queue)).collect(),
@@ -65,26 +75,18 @@ fn list_where(
     list::reply_weighed(request, listed, |(_, queue)| queue.spec.arguments.len())
 }
 
-/// Rows to sort by: whole ones of thousands of queues take too long.
-fn status_rows(
+/// Numbers to sort by: whole rows of thousands of queues take too long.
+fn status_numbers(
     request: &ApiRequest,
     slice: &[&(&str, &Arc<Queue>)],
+    number: fn(&QueueStatus) -> u64,
 ) -> Result<Vec<Value>, ApiError> {
     let ids = slice.iter().map(|(_, queue)| queue.id).collect();
     let reports = queries::queue_reports(&request.handle, ids)?;
-    let rows = reports.into_iter().zip(slice);
-    let rows = rows.map(|(report, (vhost, queue))| {
-        let status = report.unwrap_or_default().status;
-        json!({
-            field!(RabbitQueue, vhost): vhost,
-            field!(RabbitQueue, name): *queue.spec.name,
-            field!(RabbitQueue, messages): status.messages(),
-            field!(RabbitQueue, messages_ready): status.ready,
-            field!(RabbitQueue, messages_unacknowledged): status.unsettled,
-            field!(RabbitQueue, consumers): status.consumers,
-        })
-    });
-    Ok(rows.collect())
+    let numbers = reports
+        .iter()
+        .map(|it| it.as_ref().map_or(0, |it| number(&it.status)));
+    Ok(numbers.map(Value::from).collect())
 }
 
 /// Those that clients of the user in the path have created.
@@ -105,7 +107,6 @@ fn rows(
     let mut rows = queue_rows(&request.handle, &queues, &request.topology)?;
     for (queue, row) in queues.iter().zip(&mut rows) {
         if let Some(row) = row {
-            (row.pid, row.owner_pid, row.typed_arguments) = (None, None, None);
             (row.slave_pids, row.synchronised_slave_pids) = (None, None);
             let statistics = &request.node.statistics;
             statistics.add_queue_rates(queue.id, row);

@@ -106,6 +106,49 @@ fn the_description_has_every_route_with_its_methods() {
     }
 }
 
+/// Queues with messages are measured in groups, and rows are written without a JSON value between.
+#[test]
+fn a_list_of_queues_has_the_same_rows_in_every_form() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start(dir.path());
+    let count_of = |number: u64| number % 3;
+    for number in 10..70 {
+        call(api, GUEST, "PUT", &format!("/queues/%2F/q{number}"), "{}");
+        let message = json!({
+            "routing_key": format!("q{number}"), "properties": {"timestamp": number},
+            "payload": "ab", "payload_encoding": "string",
+        });
+        for _ in 0..count_of(number) {
+            call(
+                api,
+                GUEST,
+                "POST",
+                "/exchanges/%2F/amq.default/publish",
+                &message.to_string(),
+            );
+        }
+    }
+    let list = |query: &str| call(api, GUEST, "GET", &format!("/queues?{query}"), "").json();
+    let (whole, selected) = (
+        list(""),
+        list("columns=name,message_bytes,head_message_timestamp"),
+    );
+    for (at, number) in (10..70).enumerate() {
+        let timestamp = json!((count_of(number) > 0).then_some(number));
+        for row in [&whole[at], &selected[at]] {
+            assert_eq!(row["name"], format!("q{number}"));
+            assert_eq!(row["message_bytes"], 2 * count_of(number));
+            assert_eq!(row["head_message_timestamp"], timestamp);
+        }
+    }
+    for field in ["messages", "message_bytes"] {
+        let page = list(&format!(
+            "page=1&page_size=2&sort={field}&sort_reverse=true&columns=name"
+        ));
+        assert_eq!(page["items"], json!([{"name": "q68"}, {"name": "q65"}]));
+    }
+}
+
 /// Of the operations that need credentials, none does anything without or with wrong ones.
 #[test]
 fn nothing_is_told_to_strangers() {

@@ -67,28 +67,37 @@ enum Trouble {
 pub(super) fn find(
     handle: &ControlHandle,
     topology: &Topology,
+    all: &[&Queue],
     pauses: &SettlementPauses,
 ) -> Result<(Vec<RankedFinding>, usize), ControlError> {
     let now = handle.ask(queries::now)?;
     let (mut notable, mut passed_over) = (Vec::new(), Vec::new());
-    let queues: Vec<&Queue> = all(topology)
+    let queues: Vec<&Queue> = all
+        .iter()
+        .copied()
         .filter(|queue| queue.spec.queue_type != QueueType::Stream)
         .collect();
     for slice in queues.chunks(SLICE_MAX) {
         let ids = slice.iter().map(|queue| queue.id).collect();
         let reports = queries::queue_reports(handle, ids)?;
-        for (queue, report) in slice.iter().copied().zip(reports) {
-            let waiting = report.filter(|it| it.has_waiting_consumer && it.status.ready > 0);
-            let waiting = waiting.filter(|_| !queue.spec.is_paused);
-            passed_over.extend(waiting.map(|it| (queue, it.status)));
-            let troubles = report.map(|report| {
-                let hang_since = pauses.hang_since(queue.id, &report, now);
-                judge(&report, now, hang_since)
-            });
-            let mut troubles = troubles.unwrap_or_default();
+        for (queue, report) in slice.iter().copied().zip(&reports) {
+            let Some(report) = report else {
+                continue;
+            };
+            let has_ready = report.status.ready > 0;
+            let is_passed_over = has_ready && report.has_waiting_consumer && !queue.spec.is_paused;
+            if is_passed_over {
+                passed_over.push((queue, report.status));
+            }
+            let hang_since = has_ready.then(|| pauses.hang_since(queue.id, report, now));
+            let mut troubles = judge(report, now, hang_since.flatten());
+            if troubles.is_empty() {
+                continue;
+            }
             let rate = queue.spec.effective_options().delivery_rate;
             troubles.retain_mut(|(_, trouble)| {
-                if let (Trouble::Slow(_), Some(rate)) = (&*trouble, waiting.and(rate)) {
+                if let (Trouble::Slow(_), Some(rate)) = (&*trouble, rate.filter(|_| is_passed_over))
+                {
                     *trouble = Trouble::RateReached(rate);
                 }
                 !(queue.spec.is_paused && matches!(trouble, Trouble::Slow(_) | Trouble::NoConsumer))
@@ -175,10 +184,11 @@ pub(super) fn cut(text: &str, chars_max: usize) -> String {
     }
 }
 
-fn all(topology: &Topology) -> impl Iterator<Item = &Queue> {
+/// Sorted by virtual host and name.
+pub(super) fn all(topology: &Topology) -> Vec<&Queue> {
     let namespaces = topology.namespaces();
     let queues = namespaces.flat_map(move |namespace| topology.scope(namespace.id).queues());
-    queues.map(|queue| &**queue)
+    queues.map(|queue| &**queue).collect()
 }
 
 impl Trouble {
@@ -393,10 +403,10 @@ pub(super) fn counted(number: u64, noun: &str) -> String {
 }
 
 /// A finding for each target of dead letters that does not exist, or that leads to no queue.
-pub(super) fn dead_ends(topology: &Topology) -> Vec<RankedFinding> {
+pub(super) fn dead_ends(topology: &Topology, all: &[&Queue]) -> Vec<RankedFinding> {
     let mut ends = DeadEnds::new(topology);
     let mut missing: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for queue in all(topology) {
+    for queue in all {
         let spec = &queue.spec;
         if let Some(end) = ends.of(spec.namespace, spec.effective_options()) {
             let queues = missing.entry((spec.namespace, end.clone())).or_default();
@@ -429,9 +439,9 @@ pub(super) fn dead_ends(topology: &Topology) -> Vec<RankedFinding> {
 }
 
 /// A finding for each target of at-least-once dead letters that leads only to non-durable queues.
-pub(super) fn volatile_targets(topology: &Topology) -> Vec<RankedFinding> {
+pub(super) fn volatile_targets(topology: &Topology, all: &[&Queue]) -> Vec<RankedFinding> {
     let mut targets: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for queue in all(topology) {
+    for queue in all {
         let (spec, options) = (&queue.spec, queue.spec.effective_options());
         if let Some(to) = &options.dead_letter
             && options.keeps_dead_letters()

@@ -10,7 +10,7 @@ use broker::id::{Durability, NamespaceId};
 use broker::topology::{
     Action, Binding, BindingTarget, BindingTargetName, Queue, TopologyChange, TopologyScope,
 };
-use declarations::mqtt_queues::session_queue;
+use declarations::mqtt_queues::{SESSION_PREFIX, session_queue};
 use declarations::mqtt_sessions::{StoredSubscription, session_client_id};
 use declarations::resource::Resource;
 use gateway::mqtt_report::MqttClientReport;
@@ -99,7 +99,9 @@ fn find_clients(
 }
 
 pub fn all(scope: TopologyScope<'_>) -> impl Iterator<Item = ListedMqttSession<'_>> {
-    (scope.queues()).filter_map(move |queue| ListedMqttSession::of(scope, queue))
+    let queues = scope.queues_from(SESSION_PREFIX.into());
+    let queues = queues.take_while(|queue| queue.spec.name.starts_with(SESSION_PREFIX));
+    queues.filter_map(move |queue| ListedMqttSession::of(scope, queue))
 }
 
 /// For at most [`SLICE_MAX`] sessions. `None` for one that has ended.

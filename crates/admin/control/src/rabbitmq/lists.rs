@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api::rabbitmq::{RabbitQueue, RabbitVhost};
 use api::request::ListedObjects;
+use broker::counters::QueueReport;
 use broker::id::QueueId;
 use broker::topology::{Binding, Namespace, PolicyLayer, Queue, QueueType, Topology};
 use server::mailbox::{ControlHandle, LoopEnded};
@@ -95,7 +96,13 @@ fn queues(
         |it| it.spec.arguments.len(),
         |slice| {
             let queues: Vec<&Queue> = slice.iter().map(|queue| &****queue).collect();
-            Ok(queue_rows(handle, &queues, topology)?)
+            let mut rows = queue_rows(handle, &queues, topology)?;
+            for (queue, row) in queues.iter().zip(&mut rows) {
+                if let Some(row) = row {
+                    objects::add_command_fields(queue, handle.node(), row);
+                }
+            }
+            Ok(rows)
         },
     )
 }
@@ -108,30 +115,48 @@ pub fn queue_rows(
     topology: &Topology,
 ) -> Result<Vec<Option<RabbitQueue>>, LoopEnded> {
     let ids: Vec<QueueId> = queues.iter().map(|queue| queue.id).collect();
-    let mut sizes = Vec::with_capacity(ids.len());
-    for slice in ids.chunks(MEASURED_MAX) {
-        sizes.extend(queries::queue_sizes(handle, slice.to_vec())?);
+    let reports = queries::queue_reports(handle, ids.clone())?;
+    // Only these have messages to measure and to date.
+    let is_filled =
+        |report: &Option<QueueReport>| report.as_ref().is_some_and(|it| it.status.messages() > 0);
+    let (mut filled, mut sizes) = (Vec::new(), Vec::with_capacity(ids.len()));
+    for (at, report) in reports.iter().enumerate() {
+        if is_filled(report) {
+            filled.push(ids[at]);
+        }
+        if is_filled(report) && filled.len() % MEASURED_MAX == 0 || at + 1 == ids.len() {
+            sizes.extend(queries::queue_sizes(
+                handle,
+                ids[sizes.len()..=at].to_vec(),
+            )?);
+        }
     }
-    let times = ages::of_queues(handle, &ids)?.into_iter();
-    let times = times.zip(ages::head_timestamps(handle, &ids)?);
+    let times = ages::of_queues(handle, &filled)?.into_iter();
+    let mut times = times.zip(ages::head_timestamps(handle, &filled)?);
     let streams = queues
         .iter()
         .filter(|it| it.spec.queue_type == QueueType::Stream);
     let starts = ages::stream_starts(handle, &Vec::from_iter(streams.map(|it| it.id)))?;
-    let reports = queries::queue_reports(handle, ids)?;
-    let found = queues.iter().zip(reports.into_iter().zip(sizes)).zip(times);
     let replicas = ReplicaNames::of(handle)?;
-    let rows = found.map(|((queue, (report, sizes)), (age, timestamp))| {
-        let mut row = objects::queue(queue, &report?, &sizes?, topology, handle.node());
-        row.oldest_age_seconds = age.map(|it| it.seconds);
-        row.head_message_timestamp = timestamp.map(Some);
+    let mut rows = Vec::with_capacity(queues.len());
+    for ((queue, report), sizes) in queues.iter().zip(&reports).zip(&sizes) {
+        let times = is_filled(report).then(|| times.next()).flatten();
+        let (Some(report), Some(sizes)) = (report, sizes) else {
+            rows.push(None);
+            continue;
+        };
+        let mut row = objects::queue(queue, report, sizes, topology, handle.node());
+        if let Some((age, timestamp)) = times {
+            row.oldest_age_seconds = age.map(|it| it.seconds);
+            row.head_message_timestamp = timestamp.map(Some);
+        }
         row.first_timestamp = starts.get(&queue.id).map(|it| it.0);
         if let Some(replicas) = &replicas {
             replicas.add_to_queue(queue, &mut row);
         }
-        Some(row)
-    });
-    Ok(rows.collect())
+        rows.push(Some(row));
+    }
+    Ok(rows)
 }
 
 /// The rows of at most [`SLICE_MAX`](crate::queries::SLICE_MAX) virtual hosts.

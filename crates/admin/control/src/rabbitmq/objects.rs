@@ -107,12 +107,19 @@ pub fn queue(
         message_bytes_unacknowledged: unless_stream(sizes.unsettled_bytes),
         messages_persistent: unless_stream(persistent),
         message_bytes_persistent: unless_stream(persistent_bytes),
-        pid: Some(pid::queue(&node.name, queue.id)),
+        pid: None,
         slave_pids: None,
         synchronised_slave_pids: None,
-        owner_pid: Some(spec.owner.map(|owner| pid::connection(node, owner))),
-        typed_arguments: Some(arguments::to_typed_json(&arguments)),
+        owner_pid: None,
+        typed_arguments: None,
     }
+}
+
+/// Adds the fields that only `rabbitmqctl` shows.
+pub(super) fn add_command_fields(queue: &Queue, node: &NodeIdentity, row: &mut RabbitQueue) {
+    row.pid = Some(pid::queue(&node.name, queue.id));
+    row.owner_pid = Some(queue.spec.owner.map(|owner| pid::connection(node, owner)));
+    row.typed_arguments = Some(arguments::to_typed_json(&queue_arguments(&queue.spec)));
 }
 
 fn delayed_retry(spec: &QueueSpec) -> String {

@@ -11,83 +11,82 @@ use crate::reply::ApiError;
 
 /// A value, and the block of its text without the text.
 const KEY_BYTES: usize = 64;
+/// The steps in which keys are charged.
+const STEP_BYTES: usize = 4 << 10;
 
 /// The keys of the rows so far.
 pub(super) struct ChargedKeys<'r> {
     memory: &'r RequestMemory,
-    keys: Vec<SortKeys>,
+    /// Dotted.
+    fields: Vec<&'r str>,
+    /// Each row has one for each field.
+    keys: Vec<Value>,
     bytes: usize,
+    admitted_bytes: usize,
 }
 
 impl<'r> ChargedKeys<'r> {
-    pub fn new(memory: &'r RequestMemory) -> ChargedKeys<'r> {
-        let (keys, bytes) = (Vec::new(), 0);
+    pub fn new(memory: &'r RequestMemory, fields: &[&'r str]) -> ChargedKeys<'r> {
         ChargedKeys {
             memory,
-            keys,
-            bytes,
+            fields: fields.to_vec(),
+            keys: Vec::new(),
+            bytes: 0,
+            admitted_bytes: 0,
         }
     }
 
-    pub fn add(&mut self, row: &Value, fields: &[&str]) -> Result<(), ApiError> {
-        let keys = SortKeys::of(row, fields);
-        let bytes = |key: &Value| KEY_BYTES + key.as_str().map_or(0, str::len);
-        self.bytes += keys.0.iter().map(bytes).sum::<usize>();
-        self.keys.push(keys);
-        (self.memory.admits_answer(self.bytes).then_some(())).ok_or_else(too_large)
+    pub fn add(&mut self, row: &Value) -> Result<(), ApiError> {
+        for field in &self.fields {
+            let key = key_of(row, field);
+            self.bytes += KEY_BYTES + key.as_str().map_or(0, str::len);
+            self.keys.push(key);
+        }
+        if self.bytes > self.admitted_bytes {
+            self.admitted_bytes = self.bytes + STEP_BYTES;
+            if !self.memory.admits_answer(self.admitted_bytes) {
+                return Err(too_large());
+            }
+        }
+        Ok(())
     }
 
     /// Equal rows keep their order.
     pub fn sort(self, indexes: &mut [usize]) {
-        indexes.sort_by_key(|at| &self.keys[*at]);
+        let width = self.fields.len();
+        indexes.sort_by(|one, other| {
+            let mut order = Ordering::Equal;
+            let mut field = 0;
+            while order.is_eq() && field < width {
+                order = compare(
+                    &self.keys[one * width + field],
+                    &self.keys[other * width + field],
+                );
+                field += 1;
+            }
+            order
+        });
         self.memory.shrink_answer(0);
     }
 }
 
-/// The values by which a row is sorted. A missing one is 0.
-struct SortKeys(Vec<Value>);
-
-impl SortKeys {
-    fn of(row: &Value, fields: &[&str]) -> SortKeys {
-        let value = |field: &&str| {
-            let mut parts = field.split('.');
-            let found = parts.try_fold(row, |value, part| value.get(part));
-            match found {
-                None => json!(0),
-                Some(Value::String(text)) => sorted_part(text).into(),
-                // Only their type is compared.
-                Some(Value::Object(_)) => json!({}),
-                Some(Value::Array(_)) => json!([]),
-                Some(other) => other.clone(),
-            }
-        };
-        SortKeys(fields.iter().map(value).collect())
+/// The value by which a row is sorted. A missing one is 0, and a number stands for itself.
+fn key_of(row: &Value, field: &str) -> Value {
+    if row.is_number() {
+        return row.clone();
+    }
+    match field
+        .split('.')
+        .try_fold(row, |value, part| value.get(part))
+    {
+        None => json!(0),
+        Some(Value::String(text)) => sorted_part(text).into(),
+        // Only their type is compared.
+        Some(Value::Object(_)) => json!({}),
+        Some(Value::Array(_)) => json!([]),
+        Some(other) => other.clone(),
     }
 }
-
-impl Ord for SortKeys {
-    fn cmp(&self, other: &SortKeys) -> Ordering {
-        let pairs = self.0.iter().zip(&other.0);
-        let mut orders = pairs.map(|(one, other)| compare(one, other));
-        orders
-            .find(|order| order.is_ne())
-            .unwrap_or(Ordering::Equal)
-    }
-}
-
-impl PartialOrd for SortKeys {
-    fn partial_cmp(&self, other: &SortKeys) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for SortKeys {
-    fn eq(&self, other: &SortKeys) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for SortKeys {}
 
 /// The order of Erlang's terms: numbers, atoms, maps, lists, texts.
 fn compare(one: &Value, other: &Value) -> Ordering {
@@ -124,7 +123,7 @@ mod tests {
             json!({"a": {"b": null}}),
             json!({"a": {"b": -1}}),
         ];
-        rows.sort_by_cached_key(|row| SortKeys::of(row, &["a.b"]));
+        rows.sort_by(|one, other| compare(&key_of(one, "a.b"), &key_of(other, "a.b")));
         let sorted: Vec<_> = rows.iter().map(|row| row["a"]["b"].clone()).collect();
         let expected = [
             json!(-1),

@@ -82,7 +82,7 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
     let selection = MetricSelection::of_vhost(scrape.topology.namespace_name(namespace));
     let mut queues = Vec::new();
     scrape.each_queue(&selection, &mut |_, queue, report| {
-        queues.push((&*queue.spec.name, report));
+        queues.push((&*queue.spec.name, *report));
     })?;
     let topics = jms_topics(handle, namespace)?;
     let topics: Vec<_> = topics

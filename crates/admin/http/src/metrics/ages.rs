@@ -1,14 +1,15 @@
 //! How long messages wait: in each queue and group, and the longest time for an alert.
 
+use broker::counters::QueueReport;
 use broker::id::QueueId;
 use broker::topology::Queue;
 use control::ages::{self, GroupAges};
 use control::lists::{cursors, is_topic};
 use control::queries;
 use declarations::rocketmq::group::is_internal_group;
-use server::mailbox::LoopEnded;
+use server::mailbox::{ControlHandle, LoopEnded};
 
-use super::reading::{Scrape, each_slice};
+use super::reading::Scrape;
 use super::selection::MetricSelection;
 use super::text::{MetricKind, MetricsText, ScrapeResult};
 
@@ -18,24 +19,49 @@ pub(super) const FAMILY: &str = "age_metrics";
 /// The ages of a group in a topic, with the labels `vhost`, `group` and `topic`.
 type NamedGroupAge<'t> = ([(&'static str, &'t str); 3], u64);
 
-/// Two series for any number of queues and groups.
-pub(super) fn write_longest(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
-    let (handle, all) = (&scrape.node.control.handle, &MetricSelection::EVERYTHING);
-    let mut in_queues = 0;
-    each_slice(scrape.queues(all), &mut |slice| {
-        let ids = Vec::from_iter(slice.iter().map(|(_, queue)| queue.id));
-        let ages = ages::of_queues(handle, &ids)?;
-        let found = slice
-            .iter()
-            .zip(queries::queue_reports(handle, ids)?)
-            .zip(ages);
-        let waiting = found.filter_map(|(((_, queue), report), age)| {
-            let queue: &Queue = queue;
-            Some((queue, report?.status.consumers, age?))
-        });
-        in_queues = ages::longest_wait(handle, &Vec::from_iter(waiting))?.max(in_queues);
-        Ok(())
-    })?;
+/// Finds the longest wait in the queues that a scrape visits. It keeps at most one slice of them.
+pub(super) struct LongestWait<'t> {
+    handle: &'t ControlHandle,
+    /// Queues with ready messages that are not dated yet, each with its number of consumers.
+    undated: Vec<(&'t Queue, u32)>,
+    seconds: Result<u64, LoopEnded>,
+}
+
+impl<'t> LongestWait<'t> {
+    pub fn new(scrape: &'t Scrape<'_>) -> LongestWait<'t> {
+        LongestWait {
+            handle: &scrape.node.control.handle,
+            undated: Vec::new(),
+            seconds: Ok(0),
+        }
+    }
+
+    pub fn add(&mut self, queue: &'t Queue, report: &QueueReport) {
+        if report.status.ready > 0 {
+            self.undated.push((queue, report.status.consumers));
+        }
+        if self.undated.len() == queries::SLICE_MAX {
+            self.seconds = self.seconds_so_far();
+            self.undated.clear();
+        }
+    }
+
+    fn seconds_so_far(&self) -> Result<u64, LoopEnded> {
+        let before = self.seconds.clone()?;
+        let ids = Vec::from_iter(self.undated.iter().map(|(queue, _)| queue.id));
+        let dated = self.undated.iter().zip(ages::of_queues(self.handle, &ids)?);
+        let waiting = dated.filter_map(|(&(queue, consumers), age)| Some((queue, consumers, age?)));
+        Ok(ages::longest_wait(self.handle, &Vec::from_iter(waiting))?.max(before))
+    }
+}
+
+/// Two series for any number of queues and groups. `queues` has seen all queues.
+pub(super) fn write_longest(
+    queues: &LongestWait<'_>,
+    scrape: &Scrape<'_>,
+    out: &mut MetricsText<'_>,
+) -> ScrapeResult {
+    let (in_queues, all) = (queues.seconds_so_far()?, &MetricSelection::EVERYTHING);
     let in_groups = group_ages(all, scrape)?
         .into_iter()
         .map(|(_, age)| age)

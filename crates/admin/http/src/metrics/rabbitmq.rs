@@ -15,6 +15,7 @@ use declarations::rabbitmq::queue_type::module_name;
 use gateway::frontend::Protocol;
 use server::net::connection_table::TransferredBytes;
 
+use super::ages::LongestWait;
 use super::catalog::{
     CHANNEL_MESSAGES, CHANNELS, CHURN, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
     QUEUE_CONSUMERS, QUEUES, REMOVALS,
@@ -38,7 +39,6 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let (deleted_queues, closed_connections) = queries::gone_counters(&scrape.node.control.handle)?;
     write_node(PREFIX, &MetricSelection::EVERYTHING, scrape, out)?;
     write_queue_sums(deleted_queues, scrape, out)?;
-    ages::write_longest(scrape, out)?;
     let totals = write_client_sums(&closed_connections, scrape, out)?;
     write_totals(&totals, scrape, out)?;
     bridges::write_counts(scrape, out)?;
@@ -61,7 +61,7 @@ pub(super) fn of_node(
     write_identity(endpoint, scrape, out)
 }
 
-/// Sums over queues, also deleted ones, and exchanges.
+/// Sums over queues, also deleted ones, and exchanges. The longest waits follow them.
 fn write_queue_sums(
     deleted: QueueCounters,
     scrape: &Scrape<'_>,
@@ -69,20 +69,25 @@ fn write_queue_sums(
 ) -> ScrapeResult {
     let all = &MetricSelection::EVERYTHING;
     let (mut queues, mut removals) = (MetricSums::new(QUEUES), MetricSums::new(REMOVALS));
-    let mut add = |report: QueueReport| {
-        queues.add(&report);
-        removals.add(&report);
+    let mut add = |report: &QueueReport| {
+        queues.add(report);
+        removals.add(report);
     };
-    add(QueueReport {
+    add(&QueueReport {
         counters: deleted,
         ..QueueReport::default()
     });
-    scrape.each_queue(all, &mut |_, _, report| add(report))?;
+    let mut longest = LongestWait::new(scrape);
+    scrape.each_queue(all, &mut |_, queue, report| {
+        add(report);
+        longest.add(queue, report);
+    })?;
     queues.write(PREFIX, out)?;
     removals.write(OWN, out)?;
     let mut exchanges = MetricSums::new(EXCHANGES);
     scrape.each_exchange(all, &mut |_, _, counters| exchanges.add(&counters))?;
-    exchanges.write(PREFIX, out)
+    exchanges.write(PREFIX, out)?;
+    ages::write_longest(&longest, scrape, out)
 }
 
 /// Sums over channels and connections, also closed ones.
@@ -118,7 +123,9 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let all = &MetricSelection::EVERYTHING;
     write_node(PREFIX, all, scrape, out)?;
     write_queues(PREFIX, OWN, all, scrape, out)?;
-    ages::write_longest(scrape, out)?;
+    let mut longest = LongestWait::new(scrape);
+    scrape.each_queue(all, &mut |_, queue, report| longest.add(queue, report))?;
+    ages::write_longest(&longest, scrape, out)?;
     write_exchanges(PREFIX, all, scrape, out)?;
     let mut totals = scrape.client_totals()?;
     let mut connections = Vec::new();
@@ -266,7 +273,7 @@ fn write_queues(
         queues.push(Labelled {
             within: Some(("vhost", vhost)),
             name: ("queue", Cow::Borrowed(&queue.spec.name)),
-            object: report,
+            object: *report,
         });
     })?;
     write_each(prefix, families.into_iter(), &queues, out)?;

@@ -132,12 +132,12 @@ impl<'a> Scrape<'a> {
     pub fn each_queue<'t>(
         &'t self,
         selection: &'t MetricSelection,
-        visit: &mut dyn FnMut(&'t str, &'t Queue, QueueReport),
+        visit: &mut dyn FnMut(&'t str, &'t Queue, &QueueReport),
     ) -> Result<(), LoopEnded> {
         each_slice(self.queues(selection), &mut |slice| {
             let ids = slice.iter().map(|(_, queue)| queue.id).collect();
             let reports = queries::queue_reports(&self.node.control.handle, ids)?;
-            for ((vhost, queue), report) in slice.into_iter().zip(reports) {
+            for ((vhost, queue), report) in slice.into_iter().zip(&reports) {
                 // A queue can be deleted meanwhile.
                 if let Some(report) = report {
                     visit(vhost, queue, report);

@@ -399,6 +399,13 @@ impl Topology {
         self.queues.get(&id)
     }
 
+    /// The paused queues of the open namespaces, in order of their ids.
+    pub fn paused_queues(&self) -> Vec<&Arc<Queue>> {
+        let paused = self.queues.values().filter(|queue| queue.spec.is_paused);
+        let is_open = |queue: &&Arc<Queue>| self.scope(queue.spec.namespace).names().is_some();
+        paused.filter(is_open).collect()
+    }
+
     pub fn group_by_id(&self, id: ConsumerGroupId) -> Option<&Arc<ConsumerGroup>> {
         self.groups
             .get(&id)

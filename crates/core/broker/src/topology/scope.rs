@@ -78,7 +78,8 @@ impl<'t> TopologyScope<'t> {
     pub fn queues(self) -> impl Iterator<Item = &'t Arc<Queue>> {
         let names = self.names().into_iter();
         let ids = names.flat_map(|names| names.queues.values());
-        ids.filter_map(move |id| self.topology.queues.get(id))
+        // Through a function of this crate, because callers may be compiled for size.
+        ids.filter_map(move |id| self.topology.queue_by_id(*id))
     }
 
     /// [`TopologyScope::queues`] without the [last resort](super::DeadLetter::LAST_RESORT_QUEUE) of dead letters,
