@@ -4,10 +4,11 @@
 use std::cmp::Reverse;
 
 use super::consumers::{Consumer, ConsumerTable};
-use super::parked::{ConsumerFilter, FEW_MAX, ParkedConsumers};
+use super::parked::{FEW_MAX, ParkedConsumers};
 use crate::band::Frontier;
 use crate::command_batch::Exclusivity;
 use crate::compact_map::{CompactMap, CompactSet};
+use crate::filter::ConsumerFilter;
 use crate::id::ConsumerId;
 
 /// Highest priority first; within a priority, the least recently served consumer first.
@@ -185,6 +186,9 @@ impl ConsumerList {
     ) -> bool {
         self.all.remove(&id);
         self.close(id, gone);
+        if let Some(filter) = &gone.filter {
+            self.parked.release(filter);
+        }
         self.browsers -= usize::from(gone.browses());
         self.exclusive -= u32::from(gone.is_exclusive());
         self.tolerant -= u32::from(gone.tolerates_exclusive);
@@ -239,10 +243,10 @@ impl ConsumerList {
 
     /// Parks a consumer until a message arrives that matches its filter.
     pub fn park(&mut self, id: ConsumerId, consumer: &mut Consumer) {
-        let has_room = |filter| self.parked.has_room_for(filter);
         if self.filtered > FEW_MAX
             && consumer.can_park()
-            && consumer.filter.as_ref().is_some_and(has_room)
+            && let Some(filter) = &consumer.filter
+            && self.parked.admit(filter, consumer.keys.as_deref())
         {
             let listed = ListMembership {
                 parked: true,

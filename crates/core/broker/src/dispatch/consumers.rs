@@ -2,11 +2,11 @@
 
 use super::consumer_list::{ConsumerRank, ListMembership};
 use super::drains::PendingDrain;
-use super::parked::ConsumerFilter;
 use super::{Dispatch, OutstandingState, PendingGet};
 use crate::band::Frontier;
 use crate::command_batch::{ConsumerOptions, Credit, Exclusivity, StreamStart, TakeOver};
 use crate::compact_map::CompactSet;
+use crate::filter::{ConsumerFilter, FilterKeys};
 use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use crate::map::IdMap;
 use crate::memory::MemoryCharge;
@@ -85,6 +85,8 @@ pub(super) struct Consumer {
     pub rewinds_seen: u64,
     /// `None` for a browser.
     pub filter: Option<ConsumerFilter>,
+    /// What a message must have to match the filter in its options.
+    pub keys: Option<Box<FilterKeys>>,
     /// Its place in the consumer list of its queue.
     pub rank: ConsumerRank,
     pub lists: ListMembership,
@@ -254,6 +256,7 @@ impl Dispatch {
                 false => Exclusivity::Shared,
             };
         }
+        let keys = options.filter.as_deref().and_then(FilterKeys::of);
         let mut attached = Consumer {
             session,
             queue,
@@ -270,6 +273,7 @@ impl Dispatch {
             awaits_load: false,
             rewinds_seen: state.rewinds.last(),
             filter: None,
+            keys: keys.map(Box::new),
             rank: ConsumerRank::FIRST,
             lists: ListMembership::default(),
             charge: None,

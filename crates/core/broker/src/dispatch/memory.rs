@@ -19,8 +19,8 @@ use crate::topology::Topology;
 const DELIVERIES: Limit =
     Limit::set_by("unacknowledged deliveries in memory", "limits.memory_bytes");
 const CONSUMER_BYTES: u64 = 450;
-/// The place of a filter in the index of parked consumers.
-const PARKED_FILTER_BYTES: u64 = 500;
+/// The place of a filter among the parked consumers, without its keys.
+const PARKED_FILTER_BYTES: u64 = 350;
 /// Its state, its deadline, and 100 bytes in the tables of a front end.
 const DELIVERY_BYTES: u64 = 200;
 const RETURNED_BYTES: usize = 40;
@@ -44,10 +44,7 @@ impl ConsumerOptions {
     pub(crate) fn memory_bytes(&self) -> u64 {
         CONSUMER_BYTES
             + self.filter.as_ref().map_or(0, |filter| {
-                let indexed = filter
-                    .required_text()
-                    .map_or(0, |(name, text)| name.len() + text.len());
-                PARKED_FILTER_BYTES + filter.memory_bytes() + indexed as u64
+                PARKED_FILTER_BYTES + filter.memory_bytes() + filter.index_bytes()
             })
     }
 }

@@ -3,8 +3,7 @@
 //! consumers that each wait for their own reply on one queue add almost no cost to a publish.
 //!
 //! Consumers with equal filters are parked together: a filter is evaluated once per message, and
-//! one of its consumers is opened. A filter that requires a certain text in a property, such as
-//! `JMSCorrelationID = 'x'`, is evaluated only for messages with that text.
+//! one of its consumers is opened. A [`FilterIndex`] finds the filters that a message can match.
 //!
 //! Invariant: every free message that was evaluated and matches the filter of a parked consumer
 //! will be examined by an open consumer with the same filter.
@@ -12,15 +11,11 @@
 //! With few consumers it is faster to offer them each message. So consumers are parked only if the
 //! queue has more than [`FEW_MAX`] with a filter.
 //!
-//! Caveat: filters that require no text, or all the same text, are evaluated one by one. Beyond
-//! [`SAME_TEXT_FILTERS_MAX`] such filters, consumers with further ones are not parked and are
-//! offered each message.
+//! Caveat: filters without keys, or all with the same key, are evaluated one by one. Beyond
+//! [`CROWDING_MAX`] such filters, consumers with further ones are not parked and are offered each
+//! message.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use sha2::{Digest, Sha256};
 
 use super::QueueDispatch;
 use super::consumer_list::ConsumerRank;
@@ -28,66 +23,18 @@ use super::consumers::{Consumer, ConsumerTable};
 use super::delivery_step::DeliveryStep;
 use crate::band::Frontier;
 use crate::command_batch::Destination;
-use crate::filter::Predicate;
+use crate::filter::{ConsumerFilter, FilterIndex, FilterKeys, Predicate};
 use crate::id::{ConsumerId, Position};
 use crate::properties::Properties;
 use crate::record::Record;
 use crate::shard_state::{EntryLookup, QueueState};
 
 pub(super) const FEW_MAX: usize = 8;
-/// The maximum number of filters that require no text, or the same text; also the maximum number of
-/// properties in the text index.
-const SAME_TEXT_FILTERS_MAX: usize = 1024;
+/// The maximum number of filters without keys, or with the same key; also the maximum number of
+/// properties in the index.
+const CROWDING_MAX: usize = 1024;
 /// One step of a queue evaluates at most this many filters and messages.
 const EVALUATIONS_MAX: usize = 4096;
-/// So much of the encoding of a filter is kept.
-const ENCODED_BYTES_MAX: usize = 96;
-
-/// The filter of a consumer that is not a browser. Filters are equal if their encodings are.
-#[derive(Clone, Debug)]
-pub(super) struct ConsumerFilter {
-    /// The end of a long encoding is replaced by a hash.
-    encoded: Arc<[u8]>,
-    predicate: Arc<Predicate>,
-}
-
-impl ConsumerFilter {
-    pub fn of(predicate: &Arc<Predicate>) -> ConsumerFilter {
-        let mut encoded = Vec::new();
-        predicate.encode(&mut encoded);
-        if encoded.len() > ENCODED_BYTES_MAX {
-            let end = encoded.split_off(ENCODED_BYTES_MAX);
-            encoded.extend(Sha256::digest(end));
-        }
-        ConsumerFilter {
-            encoded: encoded.into(),
-            predicate: Arc::clone(predicate),
-        }
-    }
-}
-
-impl Ord for ConsumerFilter {
-    fn cmp(&self, other: &ConsumerFilter) -> Ordering {
-        self.encoded.cmp(&other.encoded)
-    }
-}
-
-impl PartialOrd for ConsumerFilter {
-    fn partial_cmp(&self, other: &ConsumerFilter) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for ConsumerFilter {
-    fn eq(&self, other: &ConsumerFilter) -> bool {
-        self.encoded == other.encoded
-    }
-}
-
-impl Eq for ConsumerFilter {}
-
-/// Filters by the text that they require.
-type ByText = BTreeMap<Box<[u8]>, Vec<ConsumerFilter>>;
 
 #[derive(Debug, Default)]
 pub(super) struct ParkedConsumers {
@@ -104,58 +51,11 @@ pub(super) struct ParkedConsumers {
 #[derive(Debug, Default)]
 struct ParkedIndex {
     consumers: BTreeMap<(ConsumerFilter, ConsumerRank), ConsumerId>,
-    /// Filters that require a text in a property: by property, then by text.
-    by_text: BTreeMap<Box<str>, ByText>,
-    others: BTreeSet<ConsumerFilter>,
+    /// A filter stays here while its consumers are open, so that a delivery does not change the index.
+    filters: FilterIndex<ConsumerFilter, ()>,
 }
 
 impl ParkedIndex {
-    fn has_room_for(&self, filter: &ConsumerFilter) -> bool {
-        let Some((name, text)) = filter.predicate.required_text() else {
-            return self.others.len() < SAME_TEXT_FILTERS_MAX || self.others.contains(filter);
-        };
-        let Some(texts) = self.by_text.get(name) else {
-            return self.by_text.len() < SAME_TEXT_FILTERS_MAX;
-        };
-        let alike = texts.get(text.as_bytes());
-        alike.is_none_or(|alike| alike.len() < SAME_TEXT_FILTERS_MAX || alike.contains(filter))
-    }
-
-    fn insert(&mut self, filter: &ConsumerFilter, at: ConsumerRank, id: ConsumerId) {
-        let is_first = self.first(filter).is_none();
-        self.consumers.insert((filter.clone(), at), id);
-        if !is_first {
-            return;
-        }
-        let Some((name, text)) = filter.predicate.required_text() else {
-            self.others.insert(filter.clone());
-            return;
-        };
-        let texts = self.by_text.entry(name.into()).or_default();
-        let filters = texts.entry(text.as_bytes().into()).or_default();
-        filters.push(filter.clone());
-    }
-
-    fn remove(&mut self, filter: &ConsumerFilter, at: ConsumerRank) {
-        self.consumers.remove(&(filter.clone(), at));
-        if self.first(filter).is_some() {
-            return;
-        }
-        let Some((name, text)) = filter.predicate.required_text() else {
-            self.others.remove(filter);
-            return;
-        };
-        let texts = self.by_text.get_mut(name).expect("inserted");
-        let filters = texts.get_mut(text.as_bytes()).expect("inserted");
-        filters.retain(|other| other != filter);
-        if filters.is_empty() {
-            texts.remove(text.as_bytes());
-        }
-        if texts.is_empty() {
-            self.by_text.remove(name);
-        }
-    }
-
     /// The first consumer with this filter.
     fn first(&self, filter: &ConsumerFilter) -> Option<ConsumerId> {
         let from = (filter.clone(), ConsumerRank::FIRST);
@@ -170,18 +70,14 @@ impl ParkedIndex {
         matches: impl Fn(&Predicate) -> bool,
         found: &mut Vec<ConsumerFilter>,
     ) -> usize {
-        let indexed = self.by_text.iter().filter_map(|(name, texts)| {
-            let value = properties.property(name)?;
-            texts.get(value.as_bytes()?)
-        });
-        let mut evaluated = self.by_text.len();
-        for filter in indexed.flatten().chain(&self.others) {
-            evaluated += 1;
-            if matches(&filter.predicate) {
+        let mut steps = 0;
+        for (filter, ()) in self.filters.candidates(properties, &mut steps) {
+            steps += 1;
+            if self.first(filter).is_some() && matches(&filter.predicate) {
                 found.push(filter.clone());
             }
         }
-        evaluated
+        steps as usize
     }
 }
 
@@ -190,17 +86,36 @@ impl ParkedConsumers {
         self.index.as_ref().is_none_or(|it| it.consumers.is_empty())
     }
 
-    /// Whether a consumer with this filter can be parked.
-    pub fn has_room_for(&self, filter: &ConsumerFilter) -> bool {
-        self.index.as_ref().is_none_or(|it| it.has_room_for(filter))
+    /// Adds a filter to the index. Returns false if it has no room, so that its consumers cannot be parked.
+    pub fn admit(&mut self, filter: &ConsumerFilter, keys: Option<&FilterKeys>) -> bool {
+        let filters = &mut self.index.get_or_insert_default().filters;
+        if filters.contains(filter) {
+            return true;
+        }
+        let has_room = filters.crowding(keys) < CROWDING_MAX;
+        if has_room {
+            filters.insert(filter.clone(), (), keys);
+        }
+        has_room
+    }
+
+    /// A consumer with this filter was detached. Those that are left admit the filter again.
+    pub fn release(&mut self, filter: &ConsumerFilter) {
+        if let Some(index) = &mut self.index
+            && index.first(filter).is_none()
+        {
+            index.filters.remove(filter);
+        }
     }
 
     pub fn insert(&mut self, filter: &ConsumerFilter, at: ConsumerRank, id: ConsumerId) {
-        self.index.get_or_insert_default().insert(filter, at, id);
+        let index = self.index.as_mut().expect("admitted");
+        index.consumers.insert((filter.clone(), at), id);
     }
 
     pub fn remove(&mut self, filter: &ConsumerFilter, at: ConsumerRank) {
-        self.index.as_mut().expect("inserted").remove(filter, at);
+        let index = self.index.as_mut().expect("admitted");
+        index.consumers.remove(&(filter.clone(), at));
     }
 
     fn first_of_all(&self) -> Option<ConsumerId> {

@@ -123,7 +123,7 @@ fn read<'a>(text: &str, like: Value<'_>) -> Option<Value<'a>> {
 }
 
 /// Parses a double like Java: surrounding blanks and a type suffix are allowed.
-fn double(text: &str) -> Option<f64> {
+pub(super) fn double(text: &str) -> Option<f64> {
     let text = text.trim_matches(|letter| letter <= ' ');
     let size = text.strip_prefix(['+', '-']).unwrap_or(text);
     if size == "NaN" || size == "Infinity" {

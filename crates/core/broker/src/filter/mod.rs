@@ -14,20 +14,30 @@
 //! An evaluation has a budget of steps, in proportion to the longest value that it reads. If it needs
 //! more, it fails, too.
 //!
+//! Where a message meets many filters, an [`index`] finds the few that must be evaluated.
+//!
 //! Caveat: texts are ordered by code point, not by UTF-16 unit.
 
 mod arithmetic;
 mod compare;
+mod consumer_filter;
 mod encode;
 mod evaluate;
+mod index;
+mod keys;
 mod like;
 mod limits;
 mod memory;
+#[cfg(test)]
+pub(crate) mod samples;
 mod text_list;
 
 use crate::properties::Value;
 
+pub(crate) use consumer_filter::ConsumerFilter;
 pub use evaluate::FilterAllowance;
+pub(crate) use index::FilterIndex;
+pub(crate) use keys::FilterKeys;
 pub use limits::{FilterLimits, OperandCopies};
 pub use text_list::TextList;
 
@@ -219,39 +229,6 @@ impl Predicate {
         }
         .negated()
     }
-
-    /// A property and the text that it must have for the predicate to be true, if this is easy to
-    /// determine.
-    pub fn required_text(&self) -> Option<(&str, &str)> {
-        match self {
-            Predicate::And(parts) => parts.iter().find_map(Predicate::required_text),
-            Predicate::Compare {
-                left,
-                comparison: Comparison::Equal,
-                right,
-                text_comparison: TextComparison::Strict | TextComparison::Standard,
-            } => match (left, right) {
-                (Operand::Property(name), Operand::Literal(Literal::Text(text)))
-                | (Operand::Literal(Literal::Text(text)), Operand::Property(name)) => {
-                    Some((name, text))
-                }
-                (_, _) => None,
-            },
-            Predicate::In {
-                operand: Operand::Property(name),
-                texts,
-            } if texts.count() == 1 => Some((name, texts.iter().next()?)),
-            Predicate::Constant(_)
-            | Predicate::Not(_)
-            | Predicate::Or(_)
-            | Predicate::Compare { .. }
-            | Predicate::Holds(_)
-            | Predicate::Like { .. }
-            | Predicate::In { .. }
-            | Predicate::IsUnknown(_)
-            | Predicate::Headers { .. } => None,
-        }
-    }
 }
 
 impl Operand {
@@ -317,33 +294,6 @@ mod tests {
                 max: 4
             })
         );
-    }
-
-    #[test]
-    fn required_texts_are_recognized() {
-        let is = |name, text| {
-            Predicate::compare(
-                Operand::property(name),
-                Comparison::Equal,
-                Operand::text(text),
-            )
-        };
-        let any = || Predicate::IsUnknown(Operand::property("a"));
-        let one_of = |texts: &[&str]| Predicate::In {
-            operand: Operand::property("b"),
-            texts: texts.iter().collect(),
-        };
-        for (predicate, wanted) in [
-            (is("b", "x"), Some(("b", "x"))),
-            (any().and(is("b", "x")), Some(("b", "x"))),
-            (any().or(is("b", "x")), None),
-            (is("b", "x").negated(), None),
-            (one_of(&["x"]), Some(("b", "x"))),
-            (one_of(&["x", "y"]), None),
-            (any(), None),
-        ] {
-            assert_eq!(predicate.required_text(), wanted, "{predicate:?}");
-        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ enum BindingIndex {
     /// By key.
     Direct(RedBlackTreeMapSync<Arc<str>, BindingSet>),
     Pattern(PatternTrie),
-    /// All bindings; each one is checked.
+    /// All bindings, whatever the key is.
     Every(BindingSet),
     /// One of the bindings is chosen for each message.
     OneOf(TargetChooser),

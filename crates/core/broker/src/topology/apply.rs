@@ -343,7 +343,7 @@ impl Topology {
             self.incoming.insert_mut(target, Default::default());
         }
         let incoming = self.incoming.get_mut(&target).expect("inserted above");
-        incoming.insert(Arc::clone(&binding));
+        incoming.insert_unindexed(Arc::clone(&binding));
         self.binding_count += usize::from(!self.bindings.contains_key(&binding.id));
         self.bindings.insert_mut(binding.id, binding);
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use rpds::RedBlackTreeMapSync;
-
 use super::spec::{BindingSpec, BindingTarget};
+use crate::filter::{FilterIndex, FilterKeys, Predicate};
 use crate::id::{BindingId, Durability};
+use crate::properties::Properties;
 
 /// A binding from an address to a queue or to another address.
 #[derive(Clone, PartialEq, Debug)]
@@ -36,14 +36,14 @@ impl BindingIdentity {
 
 /// Bindings in the order of their ids. Most keys and queues have few bindings; these are stored in
 /// a list, which is iterated without allocating. Iterating a tree allocates one stack of its
-/// height.
+/// height. Several bindings with filters are always in a tree, which has an index of the filters.
 #[derive(Clone, Default)]
 pub(super) enum BindingSet {
     #[default]
     Empty,
     One(Arc<Binding>),
     Few(Arc<[Arc<Binding>]>),
-    Many(RedBlackTreeMapSync<BindingId, Arc<Binding>>),
+    Many(Arc<FilterIndex<BindingId, Arc<Binding>>>),
 }
 
 impl BindingSet {
@@ -51,6 +51,8 @@ impl BindingSet {
     /// A tree becomes a list again at this size. It is well below [`BindingSet::FEW_MAX`], to avoid
     /// frequent conversions.
     const FEW_AGAIN: usize = 8;
+    /// A list has at most so many filters. A tree with more than half as many in its index stays a tree.
+    const FILTERS_MAX: usize = 4;
 
     pub(super) fn is_empty(&self) -> bool {
         match self {
@@ -64,7 +66,7 @@ impl BindingSet {
             BindingSet::Empty => 0,
             BindingSet::One(_) => 1,
             BindingSet::Few(list) => list.len(),
-            BindingSet::Many(tree) => tree.size(),
+            BindingSet::Many(tree) => tree.len(),
         }
     }
 
@@ -73,7 +75,7 @@ impl BindingSet {
             BindingSet::Empty => None,
             BindingSet::One(binding) => Some(binding),
             BindingSet::Few(list) => list.first(),
-            BindingSet::Many(tree) => tree.first().map(|(_, binding)| binding),
+            BindingSet::Many(tree) => tree.iter().next().map(|(_, binding)| binding),
         }
     }
 
@@ -82,38 +84,76 @@ impl BindingSet {
             BindingSet::Empty => {}
             BindingSet::One(binding) => visit(binding),
             BindingSet::Few(list) => list.iter().for_each(visit),
-            BindingSet::Many(tree) => tree.values().for_each(visit),
+            BindingSet::Many(tree) => tree.for_each(visit),
         }
+    }
+
+    /// Whether [`BindingSet::for_each_candidate`] can leave out bindings.
+    pub(super) fn is_indexed(&self) -> bool {
+        matches!(self, BindingSet::Many(tree) if tree.keyed_len() > 0)
+    }
+
+    /// Visits the bindings whose filter can match a message, in order. Returns the number of lookups.
+    pub(super) fn for_each_candidate(
+        &self,
+        message: &dyn Properties,
+        visit: &mut impl FnMut(&Arc<Binding>),
+    ) -> u64 {
+        let mut steps = 0;
+        match self {
+            BindingSet::Many(tree) if self.is_indexed() => {
+                let candidates = tree.candidates(message, &mut steps);
+                candidates.for_each(|(_, binding)| visit(binding));
+            }
+            BindingSet::Empty | BindingSet::One(_) | BindingSet::Few(_) | BindingSet::Many(_) => {
+                self.for_each(visit);
+            }
+        }
+        steps
     }
 
     /// Adds a binding, or replaces the one with the same id.
     pub(super) fn insert(&mut self, binding: Arc<Binding>) {
+        self.add(binding, |binding| binding.spec.filter.as_deref());
+    }
+
+    /// Adds a binding to a set that routes no messages.
+    pub(super) fn insert_unindexed(&mut self, binding: Arc<Binding>) {
+        self.add(binding, |_| None);
+    }
+
+    fn add(&mut self, binding: Arc<Binding>, filter_of: fn(&Binding) -> Option<&Predicate>) {
+        let index = |tree: &mut FilterIndex<_, _>, binding: Arc<Binding>| {
+            let keys = filter_of(&binding).and_then(FilterKeys::of);
+            tree.insert(binding.id, binding, keys.as_ref());
+        };
         match self {
             BindingSet::Empty => *self = BindingSet::One(binding),
-            BindingSet::One(only) if only.id == binding.id => *only = binding,
             BindingSet::One(_) | BindingSet::Few(_) => {
                 let mut list = self.others(binding.id);
                 let place = list.partition_point(|other| other.id < binding.id);
                 list.insert(place, binding);
-                *self = BindingSet::from_list(list);
+                let filters = list.iter().filter_map(|it| filter_of(it)).count();
+                *self = if list.len() <= Self::FEW_MAX && filters <= Self::FILTERS_MAX {
+                    BindingSet::from_list(list)
+                } else {
+                    let mut tree = FilterIndex::default();
+                    list.into_iter().for_each(|it| index(&mut tree, it));
+                    BindingSet::Many(Arc::new(tree))
+                };
             }
-            BindingSet::Many(tree) => tree.insert_mut(binding.id, binding),
+            BindingSet::Many(tree) => index(Arc::make_mut(tree), binding),
         }
     }
 
     pub(super) fn remove(&mut self, id: BindingId) {
-        match self {
-            BindingSet::Empty => {}
-            BindingSet::One(_) | BindingSet::Few(_) => {
-                *self = BindingSet::from_list(self.others(id));
-            }
-            BindingSet::Many(tree) => {
-                tree.remove_mut(&id);
-                if tree.size() <= Self::FEW_AGAIN {
-                    *self = BindingSet::from_list(tree.values().cloned().collect());
-                }
+        if let BindingSet::Many(tree) = self {
+            Arc::make_mut(tree).remove(&id);
+            if tree.len() > Self::FEW_AGAIN || tree.keyed_len() > Self::FILTERS_MAX / 2 {
+                return;
             }
         }
+        *self = BindingSet::from_list(self.others(id));
     }
 
     fn others(&self, id: BindingId) -> Vec<Arc<Binding>> {
@@ -130,14 +170,7 @@ impl BindingSet {
         match list.len() {
             0 => BindingSet::Empty,
             1 => list.pop().map_or(BindingSet::Empty, BindingSet::One),
-            length if length <= Self::FEW_MAX => BindingSet::Few(list.into()),
-            _ => {
-                let mut tree = RedBlackTreeMapSync::new_sync();
-                for binding in list {
-                    tree.insert_mut(binding.id, binding);
-                }
-                BindingSet::Many(tree)
-            }
+            _ => BindingSet::Few(list.into()),
         }
     }
 }

@@ -223,6 +223,7 @@ impl Topology {
             0
         };
         let filter = spec.filter.as_ref().map_or(0, |it| it.memory_bytes());
+        let keys = spec.filter.as_ref().map_or(0, |it| it.index_bytes());
         let queue: Option<&QueueSpec> = match spec.target {
             BindingTarget::Queue(id) => self.queue_by_id(id).map(|it| &it.spec),
             BindingTarget::Address(_) => None,
@@ -231,7 +232,7 @@ impl Topology {
             object: StoredObject::Binding(id),
             bytes: filter
                 + self.object_bytes(
-                    BINDING_BYTES + index,
+                    BINDING_BYTES + index + keys as usize,
                     spec.key.len() + spec.arguments.len(),
                     durability,
                 ),

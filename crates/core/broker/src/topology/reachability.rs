@@ -139,7 +139,9 @@ impl QueueSearch<'_> {
         };
         let entered = &mut VisitedSet::default();
         if let Some(subscribers) = index.subscribers.get(&address.spec.namespace) {
-            subscribers.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+            for trie in [&subscribers.routes, &subscribers.selective] {
+                trie.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+            }
         }
         is_over
     }

@@ -330,11 +330,11 @@ impl Topology {
         } else if let Some(chooser) = self.chooser_of(address) {
             out.follow_one(&chooser, keys, properties)
         } else if self.has_orphaned_targets() {
-            visit_bindings(address, keys, out, |out, binding| {
+            visit_bindings(address, keys, properties, out, |out, binding| {
                 !self.is_removed(binding.spec.target) && out.follow(self, binding, properties)
             })
         } else {
-            visit_bindings(address, keys, out, |out, binding| {
+            visit_bindings(address, keys, properties, out, |out, binding| {
                 out.follow(self, binding, properties)
             })
         };
@@ -390,13 +390,17 @@ fn history_for(address: &Address, properties: &dyn Properties) -> Option<QueueId
 pub(super) fn visit_bindings(
     address: &Address,
     keys: &[&str],
+    properties: &dyn Properties,
     out: &mut Route,
     follow: impl Fn(&mut Route, &Binding) -> bool,
 ) -> bool {
     let mut taken = false;
     let mut entered = std::mem::take(&mut out.entered);
     let steps = address.visit(keys, &mut entered, &mut |set: &BindingSet| {
-        set.for_each(&mut |binding: &Arc<Binding>| taken |= follow(out, binding));
+        out.differs_per_message |= set.is_indexed();
+        let visit = &mut |binding: &Arc<Binding>| taken |= follow(out, binding);
+        let lookups = set.for_each_candidate(properties, visit);
+        out.steps += lookups;
     });
     out.entered = entered;
     out.steps += steps;

@@ -1,6 +1,7 @@
 //! The [`RoutingRules`] in effect, with what they need to know about queues and consumers. All of it is derived,
 //! and no part of the durable state.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -8,10 +9,12 @@ use rpds::RedBlackTreeMapSync;
 
 use super::pattern::Pattern;
 use super::pattern_trie::PatternTrie;
-use super::routing_rules::{ForwardSources, RoutingRules, RulePlace, SubscriptionRule};
+use super::routing_rules::{
+    ForwardRule, ForwardSources, RoutingRules, RulePlace, SubscriptionRule,
+};
 use super::spec::{BindingSpec, BindingTarget, QueueSpec};
-use super::{Binding, Topology, TopologyScope, change_inner};
-use crate::filter::Predicate;
+use super::{Binding, Topology, TopologyScope};
+use crate::filter::{ConsumerFilter, FilterIndex, FilterKeys, Predicate};
 use crate::id::{AddressId, BindingId, ConsumerId, NamespaceId, QueueId};
 
 /// The filter of a consumer; `None` takes everything.
@@ -23,13 +26,39 @@ pub(super) struct RuleIndex {
     pub namespace: NamespaceId,
     pub topics: AddressId,
     pub sources: Arc<ForwardSources>,
-    /// A binding for each queue and subscription rule that fits its name. The id has the number of the rule.
-    pub subscribers: RedBlackTreeMapSync<NamespaceId, PatternTrie>,
+    /// For each forward rule, the numbers of its targets by their filters. The last one comes first.
+    pub target_filters: Arc<[FilterIndex<Reverse<usize>, ()>]>,
+    pub subscribers: RedBlackTreeMapSync<NamespaceId, Subscribers>,
     /// The consumers of the subscribers that need one.
-    pub consumers: RedBlackTreeMapSync<QueueId, RedBlackTreeMapSync<ConsumerId, TakenMessages>>,
+    pub(super) consumers: RedBlackTreeMapSync<QueueId, QueueConsumers>,
+    last_taker: u64,
     targets: Arc<BTreeSet<Arc<str>>>,
     /// The targets that do not exist.
     missing: RedBlackTreeMapSync<Arc<str>, ()>,
+}
+
+/// The queues of a namespace that subscribe by their names. The id of each binding has the number of its rule.
+#[derive(Clone, Default)]
+pub(super) struct Subscribers {
+    /// A binding for each queue and rule that fits its name. If the rule needs a consumer, there is one for each
+    /// distinct filter of the queue's consumers instead.
+    pub routes: PatternTrie,
+    /// A binding for each queue and rule that needs a consumer, even if the queue has none.
+    pub selective: PatternTrie,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct QueueConsumers {
+    filters: RedBlackTreeMapSync<ConsumerId, Option<ConsumerFilter>>,
+    takers: RedBlackTreeMapSync<Option<ConsumerFilter>, Taker>,
+}
+
+/// The consumers of a queue that have the same filter.
+#[derive(Clone, Copy)]
+struct Taker {
+    /// Gives its bindings their ids.
+    number: u64,
+    consumers: usize,
 }
 
 const RULES_PER_QUEUE: u64 = SubscriptionRule::COUNT_MAX as u64;
@@ -55,10 +84,39 @@ impl RoutingRules {
     }
 }
 
+impl ForwardRule {
+    fn target_filters(&self) -> FilterIndex<Reverse<usize>, ()> {
+        let mut index = FilterIndex::default();
+        for (number, target) in self.targets.iter().enumerate() {
+            let keys = target.filter.as_deref().and_then(FilterKeys::of);
+            index.insert(Reverse(number), (), keys.as_ref());
+        }
+        index
+    }
+}
+
+impl Subscribers {
+    /// The trie for the binding of a queue.
+    fn trie(&mut self, rule: &SubscriptionRule) -> &mut PatternTrie {
+        if rule.needs_consumer {
+            &mut self.selective
+        } else {
+            &mut self.routes
+        }
+    }
+}
+
+impl Taker {
+    /// The id of its binding that corresponds to a binding of its queue.
+    fn id(self, of_queue: &Binding) -> BindingId {
+        BindingId(self.number * RULES_PER_QUEUE + rule_number(of_queue) as u64)
+    }
+}
+
 impl RuleIndex {
     /// The rule of one of the `subscribers`.
     pub fn rule_of(&self, binding: &Binding) -> &SubscriptionRule {
-        &self.rules.subscription_rules()[(binding.id.0 % RULES_PER_QUEUE) as usize]
+        &self.rules.subscription_rules()[rule_number(binding)]
     }
 
     fn bindings_of(&self, id: QueueId, spec: &QueueSpec) -> Vec<Binding> {
@@ -79,7 +137,8 @@ impl RuleIndex {
         for binding in self.bindings_of(id, spec) {
             let known = self.subscribers.get(&spec.namespace);
             let mut subscribers = known.cloned().unwrap_or_default();
-            subscribers.insert(Arc::new(binding));
+            let trie = subscribers.trie(self.rule_of(&binding));
+            trie.insert(Arc::new(binding));
             self.subscribers.insert_mut(spec.namespace, subscribers);
         }
     }
@@ -88,13 +147,76 @@ impl RuleIndex {
         if spec.namespace == self.namespace && self.targets.contains(&spec.name) {
             self.missing.insert_mut(Arc::clone(&spec.name), ());
         }
+        let consumers = self.consumers.get(&id).cloned().unwrap_or_default();
         self.consumers.remove_mut(&id);
         for binding in self.bindings_of(id, spec) {
+            let rule = &self.rules.subscription_rules()[rule_number(&binding)];
             if let Some(subscribers) = self.subscribers.get_mut(&spec.namespace) {
-                subscribers.remove(&binding.spec.key, binding.id);
+                let key = &binding.spec.key;
+                subscribers.trie(rule).remove(key, binding.id);
+                for taker in consumers.takers.values().filter(|_| rule.needs_consumer) {
+                    subscribers.routes.remove(key, taker.id(&binding));
+                }
             }
         }
     }
+
+    fn set_consumer(
+        &mut self,
+        queue: QueueId,
+        spec: &QueueSpec,
+        consumer: ConsumerId,
+        takes: Option<TakenMessages>,
+    ) {
+        let mut bindings = self.bindings_of(queue, spec);
+        bindings.retain(|binding| self.rule_of(binding).needs_consumer);
+        if bindings.is_empty() {
+            return;
+        }
+        let Some(Subscribers { routes, .. }) = self.subscribers.get_mut(&spec.namespace) else {
+            return;
+        };
+        let mut known = self.consumers.get(&queue).cloned().unwrap_or_default();
+        if let Some(filter) = known.filters.get(&consumer).cloned() {
+            known.filters.remove_mut(&consumer);
+            let taker = known.takers.get_mut(&filter).expect("added with it");
+            taker.consumers -= 1;
+            if taker.consumers == 0 {
+                for binding in &bindings {
+                    routes.remove(&binding.spec.key, taker.id(binding));
+                }
+                known.takers.remove_mut(&filter);
+            }
+        }
+        if let Some(takes) = takes {
+            let filter = takes.as_ref().map(ConsumerFilter::of);
+            if let Some(taker) = known.takers.get_mut(&filter) {
+                taker.consumers += 1;
+            } else {
+                self.last_taker += 1;
+                let taker = Taker {
+                    number: self.last_taker,
+                    consumers: 1,
+                };
+                for mut binding in bindings {
+                    binding.id = taker.id(&binding);
+                    binding.spec.filter.clone_from(&takes);
+                    routes.insert(Arc::new(binding));
+                }
+                known.takers.insert_mut(filter.clone(), taker);
+            }
+            known.filters.insert_mut(consumer, filter);
+        }
+        if known.filters.is_empty() {
+            self.consumers.remove_mut(&queue);
+        } else {
+            self.consumers.insert_mut(queue, known);
+        }
+    }
+}
+
+fn rule_number(binding: &Binding) -> usize {
+    (binding.id.0 % RULES_PER_QUEUE) as usize
 }
 
 impl TopologyScope<'_> {
@@ -121,8 +243,14 @@ impl Topology {
             namespace,
             topics,
             sources: Arc::new(ForwardSources::of(&rules.forwards)),
+            target_filters: rules
+                .forwards
+                .iter()
+                .map(ForwardRule::target_filters)
+                .collect(),
             subscribers: RedBlackTreeMapSync::new_sync(),
             consumers: RedBlackTreeMapSync::new_sync(),
+            last_taker: 0,
             missing: targets.iter().map(|name| (name.clone(), ())).collect(),
             targets: Arc::new(targets),
         };
@@ -172,16 +300,8 @@ impl Topology {
         consumer: ConsumerId,
         takes: Option<TakenMessages>,
     ) {
-        let (Some(index), Some(known)) = (&mut self.rules, self.queues.get(&queue)) else {
-            return;
-        };
-        let bindings = index.bindings_of(queue, &known.spec);
-        let is_asked = bindings.iter().any(|it| index.rule_of(it).needs_consumer);
-        if is_asked {
-            change_inner(&mut index.consumers, &queue, |consumers| match takes {
-                Some(takes) => consumers.insert_mut(consumer, takes),
-                None => _ = consumers.remove_mut(&consumer),
-            });
+        if let (Some(index), Some(known)) = (&mut self.rules, self.queues.get(&queue)) {
+            index.set_consumer(queue, &known.spec, consumer, takes);
         }
     }
 }

@@ -3,12 +3,13 @@
 //! A message passes each queue, topic and rule once. So cycles end, and a queue gets one copy, however many ways
 //! lead to it. The rules of a queue apply however the message has reached it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::bindings::BindingSet;
 use super::route::{Route, visit_bindings};
-use super::routing_rules::{ForwardRule, RulePlace, SourceKeeps};
+use super::routing_rules::{RulePlace, SourceKeeps};
 use super::rule_index::RuleIndex;
 use super::spec::{BindingTarget, QueueSpec};
 use super::visited_set::VisitedSet;
@@ -188,7 +189,7 @@ impl Topology {
         if !keeps && !rules.any(|rule| rule.topics.matches(topic)) {
             return true;
         }
-        let is_bound = visit_bindings(address, &[topic], out, |out, binding| {
+        let is_bound = visit_bindings(address, &[topic], properties, out, |out, binding| {
             !self.is_removed(binding.spec.target)
                 && !self.is_replaced(index, binding)
                 && out.follow(self, binding, properties)
@@ -224,47 +225,51 @@ impl Topology {
             if out.rule_walk().finished.contains(&place) {
                 return;
             }
-            let mut is_finished = true;
-            set.for_each(&mut |binding: &Arc<Binding>| {
-                let rule = index.rule_of(binding);
+            let (mut is_finished, first) = (true, out.queues.len());
+            let visit = &mut |binding: &Arc<Binding>| {
                 out.steps += 1;
-                if !rule.topics.matches(topic) {
+                if !index.rule_of(binding).topics.matches(topic) {
                     is_finished = false;
-                } else if let BindingTarget::Queue(queue) = binding.spec.target {
-                    out.differs_per_message |= rule.needs_consumer;
-                    if !rule.needs_consumer || self.is_taken(index, queue, properties, out) {
-                        out.queues.push(queue);
-                    }
+                } else if let BindingTarget::Queue(queue) = binding.spec.target
+                    && self.is_taken(queue, binding, properties, out)
+                {
+                    out.queues.push(queue);
                 }
-            });
+            };
+            let lookups = set.for_each_candidate(properties, visit);
+            out.steps += lookups;
+            // The order in which consumers were attached must not decide that of the queues' rules.
+            out.queues[first..].sort_unstable();
             if is_finished {
                 out.rule_walk().finished.insert(place);
             }
         };
         let entered = &mut VisitedSet::default();
-        let steps = subscribers.visit(topic, entered, &mut visit);
+        let steps = subscribers.routes.visit(topic, entered, &mut visit);
         out.steps += steps;
+        let mut rules = index.rules.subscription_rules().iter();
+        if rules.any(|rule| rule.needs_consumer && rule.topics.matches(topic)) {
+            let visit = &mut |set: &BindingSet| out.differs_per_message |= !set.is_empty();
+            let steps = subscribers.selective.visit(topic, entered, visit);
+            out.steps += steps;
+        }
         out.queues.len() > before
     }
 
-    /// Whether an attached consumer of the queue would take the message.
+    /// Whether the consumers for which a subscriber has this binding would take the message.
     fn is_taken(
         &self,
-        index: &RuleIndex,
         queue: QueueId,
+        binding: &Binding,
         properties: &dyn Properties,
         out: &mut Route,
     ) -> bool {
-        let consumers = index.consumers.get(&queue).into_iter();
-        let mut filters = consumers.flat_map(|consumers| consumers.values());
-        filters.any(|filter| {
-            filter.as_ref().is_none_or(|filter| {
-                out.passes(self, filter, properties)
-                    .unwrap_or_else(|OutOfSteps| {
-                        self.note_exhausted_consumer(Destination::Queue(queue));
-                        false
-                    })
-            })
+        binding.spec.filter.as_ref().is_none_or(|filter| {
+            out.passes(self, filter, properties)
+                .unwrap_or_else(|OutOfSteps| {
+                    self.note_exhausted_consumer(Destination::Queue(queue));
+                    false
+                })
         })
     }
 
@@ -279,8 +284,7 @@ impl Topology {
         let mut keeps = None;
         for number in index.sources.matching(place) {
             let known = out.rule_walk().applied.get(&number).copied();
-            let rule = &index.rules.forwards[number];
-            let by_rule = known.unwrap_or_else(|| self.apply_rule(index, rule, properties, out));
+            let by_rule = known.unwrap_or_else(|| self.apply_rule(index, number, properties, out));
             out.rule_walk().applied.insert(number, by_rule);
             keeps = Some(by_rule || keeps == Some(true));
         }
@@ -290,13 +294,16 @@ impl Topology {
     fn apply_rule(
         &self,
         index: &RuleIndex,
-        rule: &ForwardRule,
+        number: usize,
         properties: &dyn Properties,
         out: &mut Route,
     ) -> bool {
+        let (rule, filters) = (&index.rules.forwards[number], &index.target_filters[number]);
+        out.differs_per_message |= filters.keyed_len() > 0;
         let mut is_matched = false;
         // The last pending place is visited first.
-        for target in rule.targets.iter().rev() {
+        for (Reverse(place), ()) in filters.candidates(properties, &mut out.steps) {
+            let target = &rule.targets[*place];
             out.steps += 1;
             out.differs_per_message |= target.filter.is_some();
             let matches = target.filter.as_ref().is_none_or(|filter| {

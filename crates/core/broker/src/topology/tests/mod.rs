@@ -4,6 +4,7 @@ mod addresses;
 mod bindings;
 mod codec;
 mod durability;
+mod filters;
 mod growth;
 mod model;
 mod namespaces;
