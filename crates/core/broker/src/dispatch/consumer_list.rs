@@ -103,6 +103,11 @@ impl ConsumerList {
         self.filtered == 0
     }
 
+    /// Whether so many consumers have a filter that they should not each read every message.
+    pub fn has_many_filters(&self) -> bool {
+        self.filtered > FEW_MAX
+    }
+
     pub fn ids(&self) -> impl Iterator<Item = ConsumerId> + '_ {
         self.all.iter().copied()
     }
@@ -243,7 +248,7 @@ impl ConsumerList {
 
     /// Parks a consumer until a message arrives that matches its filter.
     pub fn park(&mut self, id: ConsumerId, consumer: &mut Consumer) {
-        if self.filtered > FEW_MAX
+        if self.has_many_filters()
             && consumer.can_park()
             && let Some(filter) = &consumer.filter
             && self.parked.admit(filter, consumer.keys.as_deref())

@@ -7,6 +7,7 @@ use super::filters::FilterEvaluator;
 use super::lag::DeliveryLag;
 use super::leads::FloodLeads;
 use super::rations::DeliveryRations;
+use super::scan_hashes::Sieve;
 use super::visits::RECEIVERS_MAX;
 use super::{Dispatch, PendingFacts, PendingLoads, QueueDispatch, RECORDS_MAX, StallReason};
 use crate::command_batch::Destination;
@@ -257,9 +258,14 @@ impl DeliveryStep<'_> {
     }
 
     /// Whether a record of this queue matches the filter of a consumer.
-    pub fn matches(&mut self, filter: &Predicate, record: &[u8]) -> bool {
+    pub fn matches(
+        &mut self,
+        filter: &Predicate,
+        record: &[u8],
+        sieved: Option<(Sieve<'_>, Position)>,
+    ) -> bool {
         let (of, start) = (Destination::Queue(self.id), self.filters.spent());
-        let matches = (self.filters).matches_record(filter, of, record, self.records);
+        let matches = (self.filters).matches_record(filter, of, record, sieved, self.records);
         self.count_filter_steps(start);
         matches
     }

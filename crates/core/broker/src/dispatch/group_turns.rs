@@ -318,7 +318,7 @@ impl<'a> DeliveryStep<'a> {
                 }),
                 None => message_group_of(entry, bytes),
             };
-            if !(filter.is_none_or(|filter| self.matches(filter, bytes))
+            if !(filter.is_none_or(|filter| self.matches(filter, bytes, None))
                 && is_available_to(queue, requester, group, position))
             {
                 scan.advance(position.next());

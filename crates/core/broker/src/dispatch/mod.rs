@@ -54,6 +54,7 @@ mod restored;
 mod retry_delays;
 mod returned;
 mod rewinds;
+mod scan_hashes;
 mod selection;
 mod serve;
 mod settle;
@@ -284,6 +285,7 @@ impl Dispatch {
             self.pending_loads.deadline(),
             self.awaited.deadline(),
             self.sweep.deadline(),
+            self.filters.deadline(),
         ];
         check.into_iter().chain(others.into_iter().flatten()).min()
     }
@@ -480,6 +482,7 @@ impl Dispatch {
         };
         self.awaited.advance(now, &self.pending_loads, is_free);
         self.pending_loads.send_requests(effects);
+        self.filters.maintain(shard_state, topology.memory(), now);
         std::mem::take(&mut self.spent) + self.filters.take_cost()
     }
 
@@ -496,6 +499,7 @@ impl Dispatch {
         self.leads.advance(now);
         self.serve_reads(shard_state, topology, now, records, effects);
         self.pending_loads.send_requests(effects);
+        self.filters.maintain(shard_state, topology.memory(), now);
     }
 
     /// When [`Dispatch::advance_reads`] is due.
@@ -504,6 +508,7 @@ impl Dispatch {
             self.reads.deadline(),
             self.pending_loads.deadline(),
             self.group_brakes.deadline(),
+            self.filters.deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }

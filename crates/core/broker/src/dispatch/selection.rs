@@ -4,17 +4,22 @@
 use super::consumers::Consumer;
 use super::delivery_step::DeliveryStep;
 use super::message_groups::MessageRequester;
+use super::scan_hashes::Sieve;
 use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::band::{Band, Frontier};
-use crate::command_batch::AckMode;
+use crate::command_batch::{AckMode, Destination};
 use crate::drops::DropReason;
 use crate::event::{CONVERTED_AHEAD_BYTES_MIN, INFLATED_IN_TURN_BYTES_MAX};
+use crate::filter::{FilterKeys, Predicate};
 use crate::id::SessionId;
 use crate::id::{ConsumerId, Position, ShardId};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::message_group::MessageGroup;
 use crate::record::Record;
 use crate::shard_state::{EntryLookup, QueueState, SettleReason};
+
+/// A queue with fewer messages and few filters does not remember its scans.
+const REMEMBERED_MESSAGES_MIN: u64 = 256;
 
 pub(super) enum NextMessage<'a> {
     Found(FreeMessage<'a>),
@@ -139,10 +144,14 @@ impl<'a> DeliveryStep<'a> {
         if queue.group_turns.is_some() {
             return self.next_by_key(queue, requester, (&mut consumer.scan, Some(filter)), credit);
         }
+        let sieve = self.sieve(queue, Some(filter), consumer.keys.as_deref());
         while self.entries_left > 0 {
             let Some(position) = queue.next_in_turn(self.known, &consumer.scan) else {
                 return NextMessage::Nothing;
             };
+            if self.skip(sieve, position, &mut consumer.scan) {
+                continue;
+            }
             match self.free_entry(queue, position) {
                 FreeEntry::Removed => consumer.scan.advance(position.next()),
                 FreeEntry::Stalled => return NextMessage::Stalled,
@@ -151,7 +160,7 @@ impl<'a> DeliveryStep<'a> {
                         return NextMessage::Stalled;
                     };
                     let group = message_group_of(entry, bytes);
-                    if self.matches(filter, bytes)
+                    if self.matches(filter, bytes, sieve.zip(Some(position)))
                         && is_available_to(queue, requester, group, position)
                     {
                         if !self.is_marked(queue, position, credit) {
@@ -180,11 +189,15 @@ impl<'a> DeliveryStep<'a> {
         consumer: &mut Consumer,
     ) -> NextMessage<'a> {
         let filter = consumer.options.filter.as_deref();
+        let sieve = self.sieve(queue, filter, consumer.keys.as_deref());
         while self.entries_left > 0 {
             let Some(position) = next_browsed(self.known, consumer) else {
                 return NextMessage::Nothing;
             };
-            self.entries_left -= 1;
+            if self.skip(sieve, position, &mut consumer.scan) {
+                continue;
+            }
+            self.entries_left = self.entries_left.saturating_sub(1);
             let entry = match self.known.entry(position) {
                 EntryLookup::Entry(entry) => entry,
                 EntryLookup::Spilled(slot) => {
@@ -207,7 +220,10 @@ impl<'a> DeliveryStep<'a> {
                 }
                 Some(_) | None => !entry.has_expired(self.now, self.hold),
             };
-            if is_shown && filter.is_none_or(|filter| self.matches(filter, bytes)) {
+            if is_shown
+                && filter
+                    .is_none_or(|filter| self.matches(filter, bytes, sieve.zip(Some(position))))
+            {
                 return NextMessage::Found(FreeMessage {
                     position,
                     entry,
@@ -220,6 +236,31 @@ impl<'a> DeliveryStep<'a> {
             consumer.scan.advance(position.next());
         }
         NextMessage::Stalled
+    }
+
+    /// `None` if it is not worth remembering a scan with this filter.
+    fn sieve<'k>(
+        &self,
+        queue: &QueueDispatch,
+        filter: Option<&Predicate>,
+        keys: Option<&'k FilterKeys>,
+    ) -> Option<Sieve<'k>> {
+        let sieve = Sieve::in_queue(Destination::Queue(self.id), keys?);
+        let is_worth = queue.consumers.has_many_filters()
+            || self.known.message_count() >= REMEMBERED_MESSAGES_MIN;
+        (is_worth && filter.is_some_and(Sieve::suits)).then_some(sieve)
+    }
+
+    /// Moves a scan past this position and following ones, if earlier scans have shown that they cannot match.
+    fn skip(&mut self, sieve: Option<Sieve<'_>>, position: Position, scan: &mut Frontier) -> bool {
+        let start = self.filters.spent();
+        let next = self.filters.skip(sieve, position);
+        if next > position {
+            scan.advance(next);
+            self.entries_left -= 1;
+        }
+        self.count_filter_steps(start);
+        next > position
     }
 
     /// The index entry at a free position. If the message has expired, starts its removal.

@@ -13,6 +13,7 @@ use super::consumer_list::ConsumerRank;
 use super::consumers::{Consumer, ConsumerTable, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::reads::MessageScan;
+use super::scan_hashes::Sieve;
 use super::serve::{has_turn, is_served};
 use super::stream_chunks::ChunkReader;
 use super::stream_takeover::UnfinishedReads;
@@ -242,6 +243,11 @@ impl DeliveryStep<'_> {
             true => (consumer.end.at(Band::FIRST), UNLIMITED),
             false => (self.known.next_position(Band::FIRST), queue.allowance()),
         };
+        let filter = consumer.options.filter.as_deref();
+        let (filters, records, of) = (self.filters, self.records, Destination::Queue(self.id));
+        // A consumer that is alone reads each message once anyway.
+        let is_worth = || queue.consumers.receivers() > 1 && filter.is_some_and(Sieve::suits);
+        let keys = consumer.keys.as_deref().filter(|_| is_worth());
         let scan = MessageScan {
             receiver: consumer.session,
             pages: self.known.log(),
@@ -252,23 +258,24 @@ impl DeliveryStep<'_> {
                 .min(TURN_MESSAGES_MAX.min(allowance)) as u32,
             bytes_max: self.rations.limit(consumer.session, TURN_BYTES_MAX),
             tags: None,
+            sieve: keys.map(|keys| Sieve::in_log(of, keys)),
         };
-        let filter = consumer.options.filter.as_deref();
-        let (filters, records, of) = (self.filters, self.records, Destination::Queue(self.id));
         let start = filters.spent();
         let scanned = scan.run(self.shard_state, records, filters, |position, record| {
             !consumer.skips(position, record)
                 && filter.is_none_or(|filter| {
                     let record =
                         Record::decode_at(record, (self.id, self.packed_at(position)), records);
-                    record.is_ok_and(|record| filters.matches_decoded(filter, of, &record, records))
+                    let sieved = scan.sieve.zip(Some(position));
+                    record.is_ok_and(|it| filters.matches_decoded(filter, of, &it, sieved, records))
                 })
         });
         let next = match &scanned {
             Ok(found) => found.next,
             Err((_, next)) => *next,
         };
-        let examined = next.0.saturating_sub(scan.from.0).max(1);
+        let from = scan.from;
+        let examined = next.0.saturating_sub(from.0).max(1);
         let examined = u32::try_from(examined).unwrap_or(u32::MAX);
         self.entries_left = self.entries_left.saturating_sub(examined);
         self.count_filter_steps(start);
@@ -298,7 +305,7 @@ impl DeliveryStep<'_> {
                     consumer.count_delivered();
                     self.deliver_copy(queue, id, consumer, position, message);
                 }
-                self.awaited.read(self.id, scan.from..next);
+                self.awaited.read(self.id, from..next);
                 if next < end {
                     self.lag.served_backlog(self.now);
                     queue.consumers.move_to_back(id, consumer);

@@ -37,7 +37,7 @@ use crate::properties::Value;
 pub(crate) use consumer_filter::ConsumerFilter;
 pub use evaluate::FilterAllowance;
 pub(crate) use index::FilterIndex;
-pub(crate) use keys::FilterKeys;
+pub(crate) use keys::{FilterKeys, Probe, ValueHash};
 pub use limits::{FilterLimits, OperandCopies};
 pub use text_list::TextList;
 

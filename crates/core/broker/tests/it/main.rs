@@ -36,6 +36,7 @@ mod partition_start;
 mod queue_bookmarks;
 mod queue_history;
 mod recalls;
+mod remembered_scans;
 mod removals;
 mod render;
 mod retained;

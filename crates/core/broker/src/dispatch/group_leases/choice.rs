@@ -7,6 +7,7 @@ use super::table::LeaseTable;
 use crate::command_batch::{Destination, LeaseTake, TakeMode, TakeOrder};
 use crate::dispatch::filters::FilterEvaluator;
 use crate::dispatch::reads::MessageScan;
+use crate::dispatch::scan_hashes::Sieve;
 use crate::event::Load;
 use crate::id::{MessageRef, PartitionId, Position, SessionId};
 use crate::shard_state::{EntryLookup, IndexPages, LeaseTerms, PartitionLeases};
@@ -228,6 +229,9 @@ impl<'a> TakeChoice<'a> {
         if wanted == 0 || untaken.is_empty() {
             return Ok(());
         }
+        let (filter, records) = (self.take.filter.as_deref(), self.context.records);
+        let of = Destination::Partition(partition);
+        let keys = Sieve::keys_for(filter, partition, untaken.clone());
         let scan = MessageScan {
             receiver: self.receiver,
             pages,
@@ -236,11 +240,11 @@ impl<'a> TakeChoice<'a> {
             messages_max: wanted as u32,
             bytes_max: self.bytes_max - self.bytes as u32,
             tags: self.take.tags.as_deref(),
+            sieve: keys.as_ref().map(|keys| Sieve::in_log(of, keys)),
         };
-        let (filter, records) = (self.take.filter.as_deref(), self.context.records);
-        let of = Destination::Partition(partition);
-        let matches = |_, record: &[u8]| {
-            filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
+        let matches = |at, record: &[u8]| {
+            let sieved = scan.sieve.zip(Some(at));
+            filter.is_none_or(|filter| filters.matches_record(filter, of, record, sieved, records))
         };
         let start = filters.spent();
         let (next, result) = match scan.run(self.context.state, records, filters, matches) {

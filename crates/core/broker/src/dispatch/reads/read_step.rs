@@ -4,6 +4,7 @@ use super::lookup::LogLookup;
 use super::scan::MessageScan;
 use super::{ReadContext, ReadTask};
 use crate::command_batch::{Destination, PartitionRead};
+use crate::dispatch::scan_hashes::Sieve;
 use crate::event::{CommandAnswer, Load, PartitionBounds, Query, ReadOutcome, ReadResult};
 use crate::id::{MessageRef, PartitionId, Position, SessionId};
 use crate::refusal::Refusal;
@@ -149,6 +150,9 @@ fn read_step(
     if is_foreign {
         return answer(ReadOutcome::NoneMatched, pages.live_or_next(read.offset));
     }
+    let filter = read.filter.as_deref();
+    let of = Destination::Partition(read.partition);
+    let keys = Sieve::keys_for(filter, read.partition, read.offset..next);
     let scan = MessageScan {
         receiver,
         pages,
@@ -157,11 +161,11 @@ fn read_step(
         messages_max: allowance.min(read.messages_max.into()) as u32,
         bytes_max: read.bytes_max.min(ration),
         tags: read.tags.as_deref(),
+        sieve: keys.as_ref().map(|keys| Sieve::in_log(of, keys)),
     };
-    let filter = read.filter.as_deref();
-    let of = Destination::Partition(read.partition);
-    let matches = |_, record: &[u8]| {
-        filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
+    let matches = |at, record: &[u8]| {
+        let sieved = scan.sieve.zip(Some(at));
+        filter.is_none_or(|filter| filters.matches_record(filter, of, record, sieved, records))
     };
     match scan.run(shard_state, records, filters, matches) {
         Err((load, offset)) => {

@@ -1,6 +1,7 @@
 //! Collects consecutive messages of a partition or stream.
 
 use crate::dispatch::filters::FilterEvaluator;
+use crate::dispatch::scan_hashes::Sieve;
 use crate::event::{Load, Records};
 use crate::id::{MessageRef, Position, SessionId};
 use crate::shard_state::{EntryLookup, IndexPages, ShardState};
@@ -20,6 +21,8 @@ pub(in crate::dispatch) struct MessageScan<'a> {
     pub bytes_max: u32,
     /// Only messages with one of these tag hashes.
     pub tags: Option<&'a [u32]>,
+    /// Skips messages that cannot match the filter.
+    pub sieve: Option<Sieve<'a>>,
 }
 
 /// The messages found.
@@ -54,13 +57,20 @@ impl MessageScan<'_> {
         let mut bytes = 0u64;
         let mut at = self.from;
         let start = filters.spent();
-        for _ in 0..ENTRIES_MAX {
+        let mut left = u64::from(ENTRIES_MAX);
+        while left > 0 {
             let found = messages.len() + missing.len();
             if at >= self.end
                 || found as u64 >= u64::from(self.messages_max)
                 || filters.is_turn_over(start)
             {
                 break;
+            }
+            let skipped = (filters.skip(self.sieve, at).min(self.end).0 - at.0).min(left);
+            left -= skipped.max(1);
+            if skipped > 0 {
+                at = Position(at.0 + skipped);
+                continue;
             }
             let entry = match self.pages.get(at) {
                 EntryLookup::Entry(entry) => entry,

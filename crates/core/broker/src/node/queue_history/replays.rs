@@ -320,7 +320,7 @@ impl Node {
             };
             let (filters, of) = (&shard.dispatch.filters, Destination::Queue(order.source));
             let filter = order.filter.as_deref();
-            if filter.is_none_or(|it| filters.matches_decoded(it, of, &record, records)) {
+            if filter.is_none_or(|it| filters.matches_decoded(it, of, &record, None, records)) {
                 let body_size = record.body().len() as u32;
                 if !self.reserve_room(order.target, body_size) {
                     let target = self.shard(order.target).state.queue(order.target);
