@@ -1,19 +1,29 @@
-//! What a gRPC client sends: the lengths of messages, requests, and the texts in them that Troika parses.
+//! What a gRPC client sends: the framing of messages, requests, and the texts in them that Troika parses.
 
 use grpc::proto::{EndTransactionRequest, ReceiveMessageRequest, Resource};
-use grpc::translate::decode::{self, MessageLengths};
+use grpc::translate::decode::{self, MessageReader};
 use grpc::translate::receipt::PopReceipt;
 use grpc::translate::receive::PopPlan;
 use grpc::translate::{send, settings};
 use remoting::message::properties::RemotingProperties;
 
+/// The messages in the bytes of a call, up to the first error.
+fn messages(data: &[u8], piece_bytes: usize) -> Vec<Vec<u8>> {
+    let (mut reader, mut messages) = (MessageReader::default(), Vec::new());
+    for mut piece in data.chunks(piece_bytes) {
+        while !piece.is_empty() {
+            let admit = |length| decode::check_length(length, data.len());
+            let Ok(message) = reader.read(&mut piece, admit) else {
+                return messages;
+            };
+            messages.extend(message.map(Vec::from));
+        }
+    }
+    messages
+}
+
 pub fn run(data: &[u8]) {
-    let mut lengths = MessageLengths::default();
-    let in_pieces = data.chunks(3).map(|piece| lengths.longest_in(piece)).max();
-    assert_eq!(
-        in_pieces.unwrap_or(0),
-        MessageLengths::default().longest_in(data)
-    );
+    assert_eq!(messages(data, 3), messages(data, usize::MAX));
 
     let bytes = || data.to_vec().into();
     if let Ok(request) = decode::send(bytes()) {

@@ -10,7 +10,7 @@ const REQUEST_COPIES: usize = 3;
 /// A connection may always have this much, so that its acknowledgements arrive.
 pub const FREE_BYTES: usize = 16 << 10;
 
-/// Atomic only because tonic and `Bytes` require `Send`.
+/// Atomic because the event loop reads the total of the answers.
 #[derive(Clone, Default)]
 pub struct HeldBytes(Arc<HeldTotal>);
 

@@ -48,7 +48,7 @@ impl WeakCallSlot {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
-    use hyper::HeaderMap;
+    use http_types::HeaderMap;
     use remoting::RequestCode;
 
     use super::*;

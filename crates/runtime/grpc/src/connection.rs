@@ -1,49 +1,40 @@
 //! The task of one gRPC connection. It alone has the client's socket and the front end's.
 //! Each call has a task of its own.
 
-use std::cell::RefCell;
-use std::convert::Infallible;
+use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
 use server::net::grpc_clients::GrpcClient;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
 use crate::call_slots::CALLS_MAX;
 use crate::calls;
+use crate::framing::GrpcReply;
 use crate::limits;
 use crate::proxy::Proxy;
 use crate::session::{CloseOnPanic, GrpcSession};
 use crate::socket::{GrpcSocket, SharedGrpcSocket};
 
-/// What hyper gets in one poll. It reads all that it can before it accepts a call, and closes the connection if too
+/// What `h2` gets in one poll. It reads all that it can before it accepts a call, and closes the connection if too
 /// many of the waiting calls are cancelled.
 const POLL_BYTES_MAX: usize = 64 << 10;
-/// Never reached: a cancelled call has at least 25 bytes, and hyper buffers less than one more poll's bytes.
+/// Never reached: a cancelled call has at least 25 bytes, and `h2` buffers less than one more poll's bytes.
 const CANCELLED_UNSEEN_MAX: usize = 2 * POLL_BYTES_MAX / 25;
 const HEADER_BYTES_MAX: u32 = 8 << 10;
+/// What a client may send before its calls have read it: in each call, and in all together.
+const WINDOW_BYTES: u32 = 1 << 20;
 /// A connection with more answers that the client does not read is closed.
 const UNREAD_ANSWERS_BYTES_MAX: usize = 256 << 20;
 /// What an unauthenticated client may send before the calls in it are answered.
 const UNAUTHENTICATED_READ_BYTES: usize = 4 << 10;
 /// For the last answers, and for the last requests to the front end.
 const CLOSING_LIMIT: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Copy)]
-struct SameThread;
-
-impl<F: Future + 'static> hyper::rt::Executor<F> for SameThread {
-    fn execute(&self, future: F) {
-        tokio::task::spawn_local(future);
-    }
-}
 
 pub async fn serve(client: GrpcClient, proxy: Rc<Proxy>) {
     let remote = client.peer.remote;
@@ -69,17 +60,9 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
         &session.brokers.answers.taken,
     );
     let socket = Rc::new(RefCell::new(socket));
-    let service = service_fn(|request| {
-        let session = Rc::clone(session);
-        async move { Ok::<_, Infallible>(calls::answer(session, request).await) }
-    });
-    let mut builder = http2::Builder::new(SameThread);
-    builder
-        .max_concurrent_streams(CALLS_MAX)
-        .max_pending_accept_reset_streams(CANCELLED_UNSEEN_MAX)
-        .max_header_list_size(HEADER_BYTES_MAX)
-        .auto_date_header(false);
-    let mut http = pin!(builder.serve_connection(SharedGrpcSocket(Rc::clone(&socket)), service));
+    let must_shut_down = Cell::new(false);
+    let shared = SharedGrpcSocket(Rc::clone(&socket));
+    let mut http = pin!(accept_calls(shared, session, &must_shut_down));
     let link = &session.link;
 
     // `None`: our side ends the connection.
@@ -120,7 +103,7 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
     session.close();
     let mut is_served = ended.is_some();
     if !is_served {
-        http.as_mut().graceful_shutdown();
+        must_shut_down.set(true);
     }
     let finish = poll_fn(|cx| {
         socket.borrow_mut().poll_bytes = POLL_BYTES_MAX;
@@ -135,4 +118,30 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
     });
     let _ = timeout(CLOSING_LIMIT, finish).await;
     ended.unwrap_or(Ok(()))
+}
+
+/// Speaks HTTP/2 until the connection ends. With `must_shut_down`, the next poll tells the client to begin no call.
+async fn accept_calls(
+    socket: SharedGrpcSocket,
+    session: &Rc<GrpcSession>,
+    must_shut_down: &Cell<bool>,
+) -> Result<(), h2::Error> {
+    let handshake = h2::server::Builder::new()
+        .initial_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES)
+        .max_concurrent_streams(CALLS_MAX)
+        .max_pending_accept_reset_streams(CANCELLED_UNSEEN_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .handshake::<_, GrpcReply>(socket);
+    let mut connection = handshake.await?;
+    poll_fn(|cx| {
+        if must_shut_down.take() {
+            connection.graceful_shutdown();
+        }
+        while let Some((request, responder)) = ready!(connection.poll_accept(cx)).transpose()? {
+            tokio::task::spawn_local(calls::serve(Rc::clone(session), request, responder));
+        }
+        Poll::Ready(Ok(()))
+    })
+    .await
 }

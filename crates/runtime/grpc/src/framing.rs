@@ -1,198 +1,232 @@
-//! gRPC's framing, which is tonic's, with limits of memory. Messages pass as bytes: [`translate`](crate::translate)
-//! checks them before it decodes.
+//! gRPC's framing on the streams of `h2`, with limits of memory. Messages pass as bytes:
+//! [`translate`](crate::translate) checks them before it decodes.
+//!
+//! Most calls have one small message each way. So a request is copied once, and a reply is encoded once, into the
+//! buffer that `h2` sends.
 
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::future::poll_fn;
 
-use bytes::{Buf, BufMut, Bytes};
-use futures_util::Stream;
-use hyper::Response;
-use hyper::body::{Body, Frame, Incoming};
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use bytes::{Buf, Bytes};
+use h2::server::SendResponse;
+use h2::{Reason, RecvStream, SendStream};
+use http_types::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use http_types::{HeaderMap, Response};
 use tokio::sync::mpsc::UnboundedReceiver;
-use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBody, EncodeBuf, Encoder};
-use tonic::{Status as CallStatus, Streaming};
+use tonic::Status as CallStatus;
 
 use crate::budget::{HeldBytes, HeldShare};
-use crate::translate::decode::MessageLengths;
+use crate::translate::decode::{MessageReader, PREFIX_BYTES, check_length};
 
 /// The requests of one connection that are being read or executed.
 const REQUESTS_BYTES_MAX: usize = 64 << 20;
-/// Most messages are small, and each call has its own buffers.
-const BUFFER_BYTES: usize = 512;
-/// Smaller answers are bounded by the number of calls.
-const COUNTED_BYTES_MIN: usize = 1024;
+/// Messages share a reply until it has this size.
+const JOINED_BYTES: usize = 32 << 10;
 
-/// An encoded message of a response.
-pub struct GrpcReply {
-    bytes: Vec<u8>,
-    _held: HeldShare,
-}
-
-pub enum ReplyStream {
-    Complete(std::vec::IntoIter<GrpcReply>),
-    Telemetry(UnboundedReceiver<Result<GrpcReply, CallStatus>>),
-}
-
-type EncodedReplies = Pin<Box<EncodeBody<BytesCodec, ReplyStream>>>;
-
-/// Counts its large frames until they are written. Empty by default.
-#[derive(Default)]
-pub struct ResponseBody {
-    encoded: Option<(EncodedReplies, HeldBytes)>,
-    /// Called when hyper has taken all messages. Dropped if the client cancels the call before that.
-    pub on_end: Option<Box<dyn FnOnce()>>,
-}
-
-/// Takes the announced length of each message from the connection's budget, before tonic allocates it.
-struct MeteredBody {
-    body: Incoming,
-    lengths: MessageLengths,
+/// The messages that a client sends in one call.
+pub struct GrpcRequests {
+    body: RecvStream,
+    unread: Bytes,
+    reader: MessageReader,
     bytes_max: usize,
     held: HeldShare,
 }
 
-struct HeldFrame {
-    bytes: Bytes,
+/// Encoded messages of a response. They count until the last byte is written.
+pub struct GrpcReply {
+    bytes: Vec<u8>,
+    written: usize,
     _held: HeldShare,
 }
 
-pub struct BytesCodec;
-
-/// Fails with `OutOfRange` for a message above `bytes_max`, and with `ResourceExhausted` above the budget.
-pub fn requests(body: Incoming, bytes_max: usize, held: &HeldBytes) -> Streaming<Bytes> {
-    let body = MeteredBody {
-        body,
-        lengths: MessageLengths::default(),
-        bytes_max,
-        held: held.hold(0),
-    };
-    Streaming::new_request(BytesCodec, body, None, Some(bytes_max))
+pub enum GrpcResponse {
+    /// The function is called when the client has had room for all replies. It is dropped if the client cancels the
+    /// call before that.
+    Complete(Vec<GrpcReply>, Option<Box<dyn FnOnce()>>),
+    Telemetry(UnboundedReceiver<Result<GrpcReply, CallStatus>>),
+    Refused(CallStatus),
 }
 
-pub fn response(replies: ReplyStream, held: &HeldBytes) -> Response<ResponseBody> {
-    let body = EncodeBody::new_server(BytesCodec, replies, None, Default::default(), None);
-    let mut response = Response::new(ResponseBody {
-        encoded: Some((Box::pin(body), held.clone())),
-        on_end: None,
-    });
-    let grpc = HeaderValue::from_static("application/grpc");
-    response.headers_mut().insert(CONTENT_TYPE, grpc);
-    response
+impl GrpcRequests {
+    pub fn new(body: RecvStream, bytes_max: usize, held: &HeldBytes) -> GrpcRequests {
+        GrpcRequests {
+            body,
+            unread: Bytes::new(),
+            reader: MessageReader::default(),
+            bytes_max,
+            held: held.hold(0),
+        }
+    }
+
+    /// Takes the length of the next message from the connection's budget, before it is allocated. Fails with
+    /// `OutOfRange` for a message above `bytes_max`, and with `ResourceExhausted` above the budget.
+    pub async fn message(&mut self) -> Result<Option<Bytes>, CallStatus> {
+        let aborted = |error: h2::Error| CallStatus::aborted(error.to_string());
+        loop {
+            let admit = |length| admit(length, self.bytes_max, &mut self.held);
+            let mut rest = &self.unread[..];
+            let message = self.reader.read(&mut rest, admit)?;
+            // An empty slice frees the buffer of `h2`.
+            self.unread = self.unread.slice_ref(rest);
+            if message.is_some() {
+                return Ok(message);
+            }
+            self.unread = match self.body.data().await {
+                Some(data) => data.map_err(aborted)?,
+                None if self.reader.is_between_messages() => return Ok(None),
+                None => return Err(CallStatus::internal("the call ends within a message")),
+            };
+            let released = self.body.flow_control().release_capacity(self.unread.len());
+            released.map_err(aborted)?;
+        }
+    }
+}
+
+fn admit(length: usize, bytes_max: usize, held: &mut HeldShare) -> Result<(), CallStatus> {
+    check_length(length, bytes_max)?;
+    if !held.grow_to(length, REQUESTS_BYTES_MAX) {
+        let message = "this connection has too many bytes in unanswered requests, or memory is low";
+        return Err(CallStatus::resource_exhausted(message));
+    }
+    Ok(())
 }
 
 impl GrpcReply {
     pub fn new(message: &impl prost::Message, held: &HeldBytes) -> GrpcReply {
-        let bytes = message.encode_to_vec();
-        let _held = held.hold(bytes.len() + size_of::<Result<GrpcReply, CallStatus>>());
-        GrpcReply { bytes, _held }
-    }
-}
-
-impl Stream for ReplyStream {
-    type Item = Result<GrpcReply, CallStatus>;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match self.get_mut() {
-            ReplyStream::Complete(replies) => Poll::Ready(replies.next().map(Ok)),
-            ReplyStream::Telemetry(commands) => commands.poll_recv(cx),
-        }
-    }
-}
-
-impl Body for ResponseBody {
-    type Data = Bytes;
-    type Error = CallStatus;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, CallStatus>>> {
-        let ResponseBody { encoded, on_end } = self.get_mut();
-        let Some((body, held)) = encoded else {
-            return Poll::Ready(None);
-        };
-        let counted = |bytes: Bytes| match bytes.len() {
-            ..COUNTED_BYTES_MIN => bytes,
-            length => Bytes::from_owner(HeldFrame {
-                bytes,
-                _held: held.hold(length),
-            }),
-        };
-        let frame = body.as_mut().poll_frame(cx);
-        if matches!(&frame, Poll::Ready(Some(Ok(frame))) if frame.is_trailers())
-            && let Some(on_end) = on_end.take()
-        {
-            on_end();
-        }
-        frame.map_ok(|frame| frame.map_data(counted))
+        let bytes = PREFIX_BYTES + message.encoded_len();
+        GrpcReply::of(std::slice::from_ref(message), bytes, held)
     }
 
-    fn is_end_stream(&self) -> bool {
-        self.encoded
-            .as_ref()
-            .is_none_or(|(body, _)| body.is_end_stream())
-    }
-}
-
-impl AsRef<[u8]> for HeldFrame {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Body for MeteredBody {
-    type Data = Bytes;
-    type Error = CallStatus;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, CallStatus>>> {
-        let metered = self.get_mut();
-        let frame = match ready!(Pin::new(&mut metered.body).poll_frame(cx)) {
-            Some(Ok(frame)) => frame,
-            Some(Err(error)) => {
-                return Poll::Ready(Some(Err(CallStatus::aborted(error.to_string()))));
+    /// Small messages share a reply, and so a frame.
+    pub fn joined(mut messages: &[impl prost::Message], held: &HeldBytes) -> Vec<GrpcReply> {
+        let mut replies = Vec::new();
+        while !messages.is_empty() {
+            let (mut count, mut bytes) = (0, 0);
+            while count < messages.len() && bytes < JOINED_BYTES {
+                bytes += PREFIX_BYTES + messages[count].encoded_len();
+                count += 1;
             }
-            None => return Poll::Ready(None),
-        };
-        let longest = frame
-            .data_ref()
-            .map_or(0, |data| metered.lengths.longest_in(data));
-        // tonic refuses a longer one.
-        if longest <= metered.bytes_max && !metered.held.grow_to(longest, REQUESTS_BYTES_MAX) {
-            let message =
-                "this connection has too many bytes in unanswered requests, or memory is low";
-            return Poll::Ready(Some(Err(CallStatus::resource_exhausted(message))));
+            replies.push(GrpcReply::of(&messages[..count], bytes, held));
+            messages = &messages[count..];
         }
-        Poll::Ready(Some(Ok(frame)))
+        replies
+    }
+
+    /// `length` is that of all messages with their prefixes.
+    fn of(messages: &[impl prost::Message], length: usize, held: &HeldBytes) -> GrpcReply {
+        let mut bytes = Vec::with_capacity(length);
+        for message in messages {
+            bytes.extend_from_slice(&[0; PREFIX_BYTES]);
+            let start = bytes.len();
+            message.encode(&mut bytes).expect("a vector grows");
+            let length = ((bytes.len() - start) as u32).to_be_bytes();
+            bytes[start - length.len()..start].copy_from_slice(&length);
+        }
+        GrpcReply {
+            bytes,
+            written: 0,
+            _held: held.hold(length + size_of::<Result<GrpcReply, CallStatus>>()),
+        }
     }
 }
 
-impl Decoder for BytesCodec {
-    type Item = Bytes;
-    type Error = CallStatus;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, CallStatus> {
-        Ok(Some(message.copy_to_bytes(message.remaining())))
+impl Buf for GrpcReply {
+    fn remaining(&self) -> usize {
+        self.bytes.len() - self.written
     }
 
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(BUFFER_BYTES, 32 << 10)
+    fn chunk(&self) -> &[u8] {
+        &self.bytes[self.written..]
+    }
+
+    fn advance(&mut self, count: usize) {
+        self.written += count;
     }
 }
 
-impl Encoder for BytesCodec {
-    type Item = GrpcReply;
-    type Error = CallStatus;
-
-    fn encode(&mut self, reply: GrpcReply, out: &mut EncodeBuf<'_>) -> Result<(), CallStatus> {
-        out.put_slice(&reply.bytes);
-        Ok(())
+impl GrpcResponse {
+    /// Fails if the client cancels the call, or the connection ends.
+    pub async fn send(self, responder: &mut SendResponse<GrpcReply>) -> Result<(), h2::Error> {
+        match self {
+            GrpcResponse::Complete(replies, on_end) => {
+                let mut stream = begin(responder)?;
+                for reply in replies {
+                    send_reply(&mut stream, reply).await?;
+                }
+                if let Some(on_end) = on_end {
+                    on_end();
+                }
+                stream.send_trailers(trailers(None))
+            }
+            GrpcResponse::Telemetry(mut commands) => {
+                let mut stream = begin(responder)?;
+                loop {
+                    let command = tokio::select! {
+                        biased;
+                        reason = poll_fn(|cx| stream.poll_reset(cx)) => return Err(reason?.into()),
+                        command = commands.recv() => command,
+                    };
+                    match command.transpose() {
+                        Ok(Some(reply)) => send_reply(&mut stream, reply).await?,
+                        end => return stream.send_trailers(trailers(end.err())),
+                    }
+                }
+            }
+            GrpcResponse::Refused(status) => {
+                responder.send_response(status.into_http(), true).map(drop)
+            }
+        }
     }
+}
 
-    fn buffer_settings(&self) -> BufferSettings {
-        Decoder::buffer_settings(self)
+fn begin(responder: &mut SendResponse<GrpcReply>) -> Result<SendStream<GrpcReply>, h2::Error> {
+    let mut response = Response::new(());
+    let grpc = const { HeaderValue::from_static("application/grpc") };
+    response.headers_mut().insert(CONTENT_TYPE, grpc);
+    responder.send_response(response, false)
+}
+
+/// Waits until the client has room for the earlier replies, and for the start of this one.
+async fn send_reply(stream: &mut SendStream<GrpcReply>, reply: GrpcReply) -> Result<(), h2::Error> {
+    stream.reserve_capacity(1);
+    while stream.capacity() == 0 {
+        let grown = poll_fn(|cx| stream.poll_capacity(cx)).await;
+        grown.ok_or(Reason::CANCEL)??;
+    }
+    stream.send_data(reply, false)
+}
+
+fn trailers(error: Option<CallStatus>) -> HeaderMap {
+    let mut trailers = HeaderMap::with_capacity(2);
+    match error {
+        Some(error) => (error.add_header(&mut trailers)).expect("its text is encoded for a header"),
+        None => {
+            let name = const { HeaderName::from_static("grpc-status") };
+            trailers.insert(name, const { HeaderValue::from_static("0") });
+        }
+    }
+    trailers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_messages_share_a_reply_and_count_until_it_is_dropped() {
+        let held = HeldBytes::default();
+        let texts = [0, 1, JOINED_BYTES, 7, 300].map(|bytes| "x".repeat(bytes));
+        let replies = GrpcReply::joined(&texts, &held);
+        assert_eq!(replies.len(), 2);
+        let sent = Vec::from_iter(replies.iter().flat_map(Buf::chunk).copied());
+        assert!(held.total() >= sent.len());
+        drop(replies);
+        assert_eq!(held.total(), 0);
+
+        let (mut reader, mut rest) = (MessageReader::default(), &sent[..]);
+        for text in texts {
+            let message = reader.read(&mut rest, |_| Ok(())).unwrap().unwrap();
+            assert_eq!(<String as prost::Message>::decode(message), Ok(text));
+        }
+        assert!(rest.is_empty());
     }
 }

@@ -2,9 +2,9 @@
 //! exist once, in the brokers; so do authentication, permissions, limits and the lists of clients.
 //!
 //! ```text
-//! client ⇄ socket ⇄ hyper, tonic (`framing`) ⇄ calls ⇄ locating ⇄ link ⇄ the front end of this process
-//!                                                               ⇄ link ⇄ another broker (`brokers`)
-//! client ⇄ socket ⇄ forwarding                                  ⇄ link ⇄ any broker
+//! client ⇄ socket ⇄ h2 ⇄ framing ⇄ calls ⇄ locating ⇄ link ⇄ the front end of this process
+//!                                                   ⇄ link ⇄ another broker (`brokers`)
+//! client ⇄ socket ⇄ forwarding                      ⇄ link ⇄ any broker
 //! ```
 //!
 //! The reactor accepts a client, and [gives its socket away](server::net::grpc_clients) on the leader. One thread

@@ -1,5 +1,5 @@
-//! A client's socket as hyper sees it. It continues the reactor's TLS session, and collects the frames of many calls
-//! for one write: hyper's flushes do nothing, and the connection's task sends when hyper has no more.
+//! A client's socket as `h2` sees it. It continues the reactor's TLS session, and collects the frames of many calls
+//! for one write: its flushes do nothing, and the connection's task sends when `h2` has no more.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, IoSlice, Read, Write};
@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
-use hyper::rt::ReadBufCursor;
 use server::net::grpc_clients::TlsStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -53,13 +52,13 @@ pub struct GrpcSocket {
     unsent: Vec<u8>,
     /// Counts the bytes that the socket takes.
     taken: Rc<Cell<u64>>,
-    /// `Some`: only one read of this size is allowed. Then it is 0, and hyper waits without a waker.
+    /// `Some`: only one read of this size is allowed. Then it is 0, and `h2` waits without a waker.
     pub ration: Option<usize>,
-    /// What hyper may still read in this poll. At 0 it waits without a waker.
+    /// What `h2` may still read in this poll. At 0 it waits without a waker.
     pub poll_bytes: usize,
 }
 
-/// hyper's handle.
+/// The handle of `h2`.
 pub struct SharedGrpcSocket(pub Rc<RefCell<GrpcSocket>>);
 
 /// Lets TLS use a socket of the runtime. `WouldBlock` means that the task will be woken.
@@ -155,11 +154,11 @@ impl GrpcSocket {
     }
 }
 
-impl hyper::rt::Read for SharedGrpcSocket {
+impl AsyncRead for SharedGrpcSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-        mut buffer: ReadBufCursor<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let socket = &mut *self.0.borrow_mut();
         if socket.poll_bytes == 0 {
@@ -191,7 +190,7 @@ impl hyper::rt::Read for SharedGrpcSocket {
     }
 }
 
-impl hyper::rt::Write for SharedGrpcSocket {
+impl AsyncWrite for SharedGrpcSocket {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -373,15 +373,17 @@ async fn pop(
         |receipt, popped| match popped {
             PoppedMessage::Wanted(response) => {
                 receipts.push(receipt);
-                delivered.push(GrpcReply::new(&response, &session.answers));
+                delivered.push(response);
             }
             PoppedMessage::OtherTag => drop(holder.ack(broker, &receipt)),
             PoppedMessage::Exhausted => exhausted.push(receipt),
         },
     )?;
+    let replies = GrpcReply::joined(&delivered, &session.answers);
+    drop(delivered);
     let forwarded = exhausted
         .iter()
         .map(|receipt| holder.dead_letter(broker, receipt));
     futures_util::future::join_all(forwarded).await;
-    Ok(delivered)
+    Ok(replies)
 }

@@ -7,18 +7,20 @@ mod renewal;
 mod telemetry;
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use hyper::body::Incoming;
-use hyper::{Request, Response};
+use h2::RecvStream;
+use h2::server::SendResponse;
+use http_types::Request;
 use tonic::{Code as CallCode, Status as CallStatus};
 
 pub use renewal::RenewedLeases;
 pub use telemetry::{TelemetryClients, pass_on};
 
-use crate::framing::{self, GrpcReply, ReplyStream, ResponseBody};
+use crate::framing::{GrpcReply, GrpcRequests, GrpcResponse};
 use crate::limits;
 use crate::proto::{self, HeartbeatResponse, Status, code};
 use crate::session::{CloseOnPanic, GrpcSession};
@@ -75,10 +77,22 @@ impl GrpcMethod {
     }
 }
 
-pub async fn answer(
+/// The task of one call. It ends when the client cancels the call.
+pub async fn serve(
     session: Rc<GrpcSession>,
-    request: Request<Incoming>,
-) -> Response<ResponseBody> {
+    request: Request<RecvStream>,
+    mut responder: SendResponse<GrpcReply>,
+) {
+    let response = tokio::select! {
+        biased;
+        response = answer(session, request) => response,
+        _ = poll_fn(|cx| responder.poll_reset(cx)) => return,
+    };
+    // After a failure, nobody waits for it.
+    let _ = response.send(&mut responder).await;
+}
+
+async fn answer(session: Rc<GrpcSession>, request: Request<RecvStream>) -> GrpcResponse {
     let began = Instant::now();
     let (head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix(SERVICE).unwrap_or_default();
@@ -92,7 +106,7 @@ pub async fn answer(
     };
     if let Some(message) = lacking {
         session.count_refusal();
-        return CallStatus::unimplemented(message).into_http();
+        return GrpcResponse::Refused(CallStatus::unimplemented(message));
     }
     let caller = CallMetadata::of(&head.headers);
     drop(head);
@@ -115,26 +129,23 @@ pub async fn answer(
             (call.read_and_execute(method, body).await).map_err(|it| call.session.counted(it)),
             call.unsent.take(),
         ),
-        (Ok(call), None) => return framing::response(call.open_telemetry(body), &held),
+        (Ok(call), None) => return call.open_telemetry(body),
         (Err(refusal), Some(_)) => (Err(refusal), None),
-        (Err(refusal), None) => return telemetry::call_status(refusal).into_http(),
+        (Err(refusal), None) => return GrpcResponse::Refused(telemetry::call_status(refusal)),
     };
     let replies = replies.unwrap_or_else(|refusal| {
         let status = Some(refusal);
         vec![GrpcReply::new(&HeartbeatResponse { status }, &held)]
     });
-    let mut response = framing::response(ReplyStream::Complete(replies.into_iter()), &held);
-    if let Some(leases) = unsent {
-        response.body_mut().on_end = Some(Box::new(move || leases.keep()));
-    }
-    response
+    let on_end = unsent.map(|leases| Box::new(move || leases.keep()) as Box<dyn FnOnce()>);
+    GrpcResponse::Complete(replies, on_end)
 }
 
 impl GrpcCall {
     async fn read_and_execute(
         &self,
         method: GrpcMethod,
-        body: Incoming,
+        body: RecvStream,
     ) -> Result<Vec<GrpcReply>, Status> {
         let (what, bytes_max, too_large) = match method == GrpcMethod::SendMessage {
             true => (
@@ -157,7 +168,7 @@ impl GrpcCall {
             _ => Status::new(code::BAD_REQUEST, error.message()),
         };
         // It holds the request's share of the budget until the answer.
-        let mut requests = framing::requests(body, bytes_max, &self.session.requests);
+        let mut requests = GrpcRequests::new(body, bytes_max, &self.session.requests);
         let request = requests.message().await.map_err(unreadable)?;
         match (request, requests.message().await.map_err(unreadable)?) {
             (Some(request), None) => self.execute(method, request).await,

@@ -5,17 +5,17 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hyper::body::Incoming;
+use h2::RecvStream;
 use remoting::body::{HeartbeatData, ProducerData, to_vec};
 use remoting::header::client::UnregisterClient;
 use remoting::{CommandRef, Opaque, RequestCode, ResponseCode};
 use tokio::sync::mpsc::{self, UnboundedSender, WeakUnboundedSender};
-use tonic::{Status as CallStatus, Streaming};
+use tonic::Status as CallStatus;
 
 use super::GrpcCall;
 use crate::brokers::BrokerHandle;
 use crate::budget::{HeldBytes, HeldShare};
-use crate::framing::{self, GrpcReply, ReplyStream};
+use crate::framing::{GrpcReply, GrpcRequests, GrpcResponse};
 use crate::limits;
 use crate::link::{FrontendLink, FrontendRequest};
 use crate::proto::{self, Settings, Status, TelemetryCommand, code};
@@ -148,20 +148,20 @@ pub fn call_status(refusal: Status) -> CallStatus {
 }
 
 impl GrpcCall {
-    pub(super) fn open_telemetry(self, body: Incoming) -> ReplyStream {
-        let commands = framing::requests(body, decode::TELEMETRY_BYTES_MAX, &self.session.requests);
+    pub(super) fn open_telemetry(self, body: RecvStream) -> GrpcResponse {
+        let commands = GrpcRequests::new(body, decode::TELEMETRY_BYTES_MAX, &self.session.requests);
         let (stream, replies) = mpsc::unbounded_channel();
         tokio::task::spawn_local(async move {
             if let Err(error) = self.read_telemetry(commands, &stream).await {
                 let _ = stream.send(Err(error));
             }
         });
-        ReplyStream::Telemetry(replies)
+        GrpcResponse::Telemetry(replies)
     }
 
     async fn read_telemetry(
         &self,
-        mut commands: Streaming<Bytes>,
+        mut commands: GrpcRequests,
         stream: &TelemetrySender,
     ) -> Result<(), CallStatus> {
         let refused = |refusal| call_status(self.session.counted(refusal));

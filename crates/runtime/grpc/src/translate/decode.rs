@@ -1,6 +1,7 @@
 //! Limits the size of requests, also that of their decoded form: two bytes can decode to a struct of hundreds.
 
 use bytes::Bytes;
+use tonic::Status as CallStatus;
 
 use crate::limits;
 use crate::proto::{SendMessageRequest, Status, TelemetryCommand, code};
@@ -16,35 +17,63 @@ const MESSAGES_MAX: usize = 1024;
 /// All of a send but the bodies.
 const PROPERTIES_BYTES_MAX: usize = 1 << 20;
 
-/// Finds the lengths that precede the messages of a call.
+/// A flag for compression and a length precede each message of a call.
+pub const PREFIX_BYTES: usize = 5;
+
+/// Finds the messages in the bytes of a call, and copies each into a buffer of its size.
 #[derive(Default)]
-pub struct MessageLengths {
-    /// A flag, and the length.
-    prefix: [u8; 5],
+pub struct MessageReader {
+    prefix: [u8; PREFIX_BYTES],
     filled: usize,
-    /// Of the current message.
-    missing: usize,
+    message: Vec<u8>,
 }
 
-impl MessageLengths {
-    /// The greatest length that the next bytes announce; 0 if they announce none.
-    pub fn longest_in(&mut self, mut bytes: &[u8]) -> usize {
-        let mut longest = 0;
-        loop {
-            let skipped = self.missing.min(bytes.len());
-            self.missing -= skipped;
-            let Some((byte, rest)) = bytes[skipped..].split_first() else {
-                return longest;
-            };
-            (self.prefix[self.filled], bytes) = (*byte, rest);
-            self.filled = (self.filled + 1) % self.prefix.len();
-            if self.filled == 0 {
-                let [_, length @ ..] = self.prefix;
-                self.missing = u32::from_be_bytes(length) as usize;
-                longest = longest.max(self.missing);
-            }
+impl MessageReader {
+    /// Consumes `input` up to the end of the next message. `admit` gets its length before it is allocated.
+    /// After an error, the reader must not be used.
+    pub fn read(
+        &mut self,
+        input: &mut &[u8],
+        admit: impl FnOnce(usize) -> Result<(), CallStatus>,
+    ) -> Result<Option<Bytes>, CallStatus> {
+        let prefix = take_up_to(input, PREFIX_BYTES - self.filled);
+        self.prefix[self.filled..][..prefix.len()].copy_from_slice(prefix);
+        self.filled += prefix.len();
+        if self.filled < PREFIX_BYTES {
+            return Ok(None);
         }
+        let [flag, length @ ..] = self.prefix;
+        let length = u32::from_be_bytes(length) as usize;
+        if !prefix.is_empty() {
+            if flag != 0 {
+                return Err(CallStatus::internal("Troika takes no compressed messages"));
+            }
+            admit(length)?;
+            self.message = Vec::with_capacity(length);
+        }
+        let missing = length - self.message.len();
+        self.message.extend_from_slice(take_up_to(input, missing));
+        Ok((self.message.len() == length).then(|| std::mem::take(self).message.into()))
     }
+
+    pub fn is_between_messages(&self) -> bool {
+        self.filled == 0
+    }
+}
+
+/// Fails with `OutOfRange`.
+pub fn check_length(length: usize, bytes_max: usize) -> Result<(), CallStatus> {
+    if length > bytes_max {
+        let message = format!("a message has {length} bytes, and the limit is {bytes_max}");
+        return Err(CallStatus::out_of_range(message));
+    }
+    Ok(())
+}
+
+fn take_up_to<'a>(input: &mut &'a [u8], count: usize) -> &'a [u8] {
+    let (taken, rest) = input.split_at(count.min(input.len()));
+    *input = rest;
+    taken
 }
 
 /// For at most [`REQUEST_BYTES_MAX`].

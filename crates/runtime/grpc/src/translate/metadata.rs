@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use hyper::HeaderMap;
+use http_types::HeaderMap;
 use remoting::grpc::{SIGNED_DATE, date_signature, is_date_signed_with};
 use remoting::outgoing::AccessKeys;
 use remoting::signature::{ACCESS_KEY, SIGNATURE};

@@ -2,7 +2,7 @@
 mod grpc_requests;
 
 use bytes::Bytes;
-use hyper::HeaderMap;
+use http_types::HeaderMap;
 use prost::Message as _;
 use remoting::body::{GrpcDescription, QueueData, SubscriptionGroupConfig};
 use remoting::header::pop::PopMessageResponse;
