@@ -130,7 +130,12 @@
 {/if}
 
 <div class="notices" role="status">
-  {#each notices() as { id, text } (id)}<p>{text}</p>{/each}
+  {#each notices() as { id, text, close } (id)}
+    <p>
+      {text}
+      {#if close}<button onclick={close}>{t('close')}</button>{/if}
+    </p>
+  {/each}
 </div>
 
 <style>

@@ -14,7 +14,10 @@ const { zh } = await load('words/zh');
 
 const CRATES = new URL('../../crates/', import.meta.url).pathname;
 
-/** The modules whose texts the console shows, by their folders. `module#name` is one function of it. */
+/**
+ * The modules whose texts the console shows, by their folders. `module#name` is one function of it, and
+ * `module-name` is all but that function.
+ */
 const SOURCES = {
   'admin/control/src': `addresses amqp_session bindings changes cluster#outage cluster#whose_file damage
     diagnosis#missing diagnosis#blocked diagnosis#certificates forgetting group_offsets groups object_change
@@ -30,15 +33,17 @@ const SOURCES = {
   'admin/control/src/streams': 'changes',
   'admin/http/src':
     'body bridges client_refusal declaration disabled limits messages policies request#note_one_node troika users vhosts',
-  'base/api/src': 'cluster ignored pair sites',
+  'base/api/src': 'cluster-assess_next_failure-heir_of_only_voter ignored pair-next_failure-summary sites',
   'core/broker/src': 'refusal',
   'frontends/declarations/src': 'forbidden',
   'frontends/declarations/src/rabbitmq': 'arguments equivalence error exchange queue_type',
   'frontends/gateway/src/bridges': 'mod#reason',
   'runtime/server/src/logs': 'blocks',
   'runtime/server/src/nodes/affiliation': 'mod#short_cookie_warning',
-  'runtime/server/src/nodes/cluster_node': 'agreement damage operator_requests roles sites status',
+  'runtime/server/src/nodes/cluster_node':
+    'agreement damage kept_data operator_requests pair roles sites status succession#watch_master',
   'runtime/server/src/nodes/forwarding': 'outgoing',
+  'runtime/server/src/nodes/shared_settings': 'keeper#alarms',
   'runtime/server/src/reactor': 'frontend_panics',
 };
 
@@ -72,9 +77,12 @@ const TOKEN = new RegExp(
 
 /** Those with at least two words. */
 function sentencesOf(folder, entry) {
-  const [module, name] = entry.split('#');
+  const [chosen, ...omitted] = entry.split('-');
+  const [module, name] = chosen.split('#');
+  const body = (one) => new RegExp(String.raw`^( *)\S*? ?fn ${one}\b[^]*?^\1\}`, 'm');
   let source = code(`${CRATES}${folder}/${module}.rs`);
-  if (name) source = new RegExp(String.raw`^( *)\S*? ?fn ${name}\b[^]*?^\1\}`, 'm').exec(source)[0];
+  if (name) source = body(name).exec(source)[0];
+  for (const one of omitted) source = source.replace(body(one), '');
   const texts = [...source.matchAll(TOKEN)].flatMap((found) => (found[2] ? [template(found[2])] : []));
   return texts.filter((text) => text.includes(' ') && /[a-z]{2}.*\b[a-z]{2}/is.test(text));
 }

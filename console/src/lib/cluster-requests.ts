@@ -1,6 +1,6 @@
 // Asks a cluster for its status, and for changes.
 
-import type { ClusterStatus } from './answers';
+import type { ClusterStatus, TakeOverAnswer } from './answers';
 import { get, request, RequestError } from './api';
 
 /** With the time at which it was loaded. `null` on a single node. */
@@ -25,16 +25,6 @@ export async function changeMember(action: 'lead' | 'forget', member: string): P
   await command({ action, member });
 }
 
-/** What the page shows of `TakeOverReport` in crates/base/api. */
-export interface TakeOverReport {
-  leaders: string[];
-  contact_ended_ms?: number | null;
-  was_in_step?: boolean | null;
-  last_entry_ms: number;
-  /** Not empty if the whole site takes over. */
-  voters?: string[];
-}
-
 /** Returns before the node leads. Its sessions then end. */
-export const takeOver = (options: { dry_run: boolean }): Promise<TakeOverReport> =>
+export const takeOver = (options: { dry_run: boolean }): Promise<TakeOverAnswer> =>
   command({ action: 'take-over', ...options });

@@ -5,7 +5,7 @@
 import { openStream } from './api';
 import { noteContact } from './contact';
 
-const RETRY_MS = 3000;
+export const RETRY_MS = 3000;
 /** The server sends an event at least every six seconds. Without one, the listeners find out why. */
 const QUIET_MS_MAX = 6500;
 /** A page needs less to lead to another one. */

@@ -3,7 +3,7 @@
 import { SvelteMap } from 'svelte/reactivity';
 
 import { RequestError } from './api';
-import { onNews } from './events';
+import { onNews, RETRY_MS } from './events';
 
 /** Data is stale if no answer has come for this long after a new request. */
 const OVERDUE_MS = 8000;
@@ -79,10 +79,13 @@ export function live<T>(load: Load<T>): Live<T> {
 
 /** The same with a pause after each answer, for what changes while no leader can send events. */
 export function polled<T>(load: Load<T>, pauseMs: number): Live<T> {
-  return loaded(load, async (run, signal) => {
+  const state: Live<T> = loaded(load, async (run, signal) => {
     while (!signal.aborted) {
-      if (!document.hidden) await run();
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await (document.hidden || run());
+      await new Promise((resolve) =>
+        setTimeout(resolve, state.error ? Math.min(pauseMs, RETRY_MS) : pauseMs),
+      );
     }
   });
+  return state;
 }

@@ -1,7 +1,7 @@
 <!-- Who leads, who lags and why, and what the next failure would do. It needs no leader. -->
 <script lang="ts">
   import { UNREACHABLE } from '../lib/api';
-  import { canTakeOver, hostOf, inOrder, leaderOf, type MemberRow, sitesOf } from '../lib/cluster';
+  import { hostOf, inOrder, type MemberRow, sitesOf } from '../lib/cluster';
   import { changeMember, loadCluster } from '../lib/cluster-requests';
   import { count, milliseconds } from '../lib/format';
   import { polled } from '../lib/live.svelte';
@@ -60,11 +60,11 @@
 {:else if view.data}
   {const { status, time } = $derived(view.data)}
   {const members = $derived(inOrder(status.members))}
-  {const mayChange = $derived(session.isAdministrator && !isStale && leaderOf(status) !== undefined)}
+  {const mayChange = $derived(session.isAdministrator && !isStale)}
 
   {#if !isStale}
     <Condition {status} />
-    {#if session.isAdministrator && canTakeOver(status)}<TakeOver {status} />{/if}
+    {#if session.isAdministrator && status.outlook.next_steps.includes('take_over')}<TakeOver />{/if}
   {:else if view.error?.code === UNREACHABLE}
     <p class="elsewhere">
       {t('cluster.elsewhere')}
@@ -144,6 +144,9 @@
       <Confirm
         title={t(`cluster.${action}.title`, { name })}
         loss={t(`cluster.${action}.loss`, { name })}
+        points={action === 'lead'
+          ? status.outlook.lead_change.flatMap((one) => (one === 'other' ? [] : t(`clients.${one}`)))
+          : []}
         {...action === 'forget' ? { name } : { isHarmless: true }}
         verb={t(`cluster.${action}.verb`)}
         done={t(`cluster.${action}.done`, { name })}

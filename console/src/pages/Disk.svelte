@@ -2,7 +2,7 @@
 <script lang="ts">
   import type { DiskReport } from '../lib/answers';
   import { get } from '../lib/api';
-  import { diagnose, isOfDisk, pageOfOwner } from '../lib/diagnosis';
+  import { diagnose, isOfDisk } from '../lib/diagnosis';
   import { bytes } from '../lib/format';
   import { live, polled } from '../lib/live.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
@@ -11,6 +11,7 @@
   import Failure from '../parts/Failure.svelte';
   import Loading from '../parts/Loading.svelte';
   import Name from '../parts/Name.svelte';
+  import Owners from '../parts/Owners.svelte';
   import Problem from '../parts/Problem.svelte';
   import Title from '../parts/Title.svelte';
   import Warnings from '../parts/Warnings.svelte';
@@ -74,28 +75,7 @@
       <p class="none">{t('top.none')}</p>
     {:else}
       <p>{t('disk.owners.about')}</p>
-      <div class="scroll" {@attach scrollsByKeys}>
-        <table>
-          <thead>
-            <tr>
-              <th scope="col">{t('kind')}</th>
-              <th scope="col">{t('name')}</th>
-              <th scope="col" class="wide">{t('vhost')}</th>
-              <th scope="col" class="number">{t('size')}</th>
-            </tr>
-          </thead>
-          <tbody>
-            {#each report.data.owners as owner, at (at)}
-              <tr>
-                <td>{t(`owner.${owner.kind}`)}</td>
-                <td><a href={pageOfOwner(owner)}><Name text={owner.name ?? t('kind.all')} /></a></td>
-                <td class="name wide">{owner.vhost ?? '–'}</td>
-                <td class="number">{bytes(owner.bytes)}</td>
-              </tr>
-            {/each}
-          </tbody>
-        </table>
-      </div>
+      <Owners owners={report.data.owners} />
     {/if}
   </section>
 {:else if !report.error}

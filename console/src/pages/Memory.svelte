@@ -12,6 +12,8 @@
   import Holders from '../parts/Holders.svelte';
   import Loading from '../parts/Loading.svelte';
   import Name from '../parts/Name.svelte';
+  import Owners from '../parts/Owners.svelte';
+  import Problem from '../parts/Problem.svelte';
   import SilentNodes from '../parts/SilentNodes.svelte';
   import Title from '../parts/Title.svelte';
 
@@ -39,20 +41,30 @@
       {#each nodes as node (node.name)}
         <button aria-pressed={node === chosen} onclick={() => change({ node: node.name })}>
           {node.is_leader ? t('memory.leader', { name: node.name }) : node.name} · {bytes(node.process_bytes)}
+          {#if node.alarm}· {t('member.alarm.memory')}{/if}
         </button>
       {/each}
     </div>
   {/if}
   <SilentNodes nodes={report.data?.silent_nodes ?? []} />
-  {const { process_bytes: used, limit_bytes: limit } = $derived(holders)}
+  {const { process_bytes: used, limit_bytes: limit, alarm, queues } = $derived(holders)}
+  {#if alarm}<div class="verdict critical"><Problem finding={alarm} /></div>{/if}
   {#if used != null && limit != null}
     <section>
       <Gauge
         label={t('memory.process')}
         {used}
         {limit}
+        isAlarm={!!alarm}
         text={t('memory.of', { used: bytes(used), limit: bytes(limit) })}
       />
+    </section>
+  {/if}
+  {#if queues?.length}
+    <section>
+      <h2>{t('memory.queues')}</h2>
+      <p>{t('memory.queues.about')}</p>
+      <Owners owners={queues} />
     </section>
   {/if}
   <section>

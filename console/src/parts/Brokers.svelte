@@ -14,7 +14,7 @@
 
 {#if list.data && list.data.name_servers.length > 0}
   {const { name_servers, brokers, omitted } = $derived(list.data)}
-  <section class={{ stale: list.error }} aria-labelledby="brokers">
+  <section class={{ stale: list.isStale }} aria-labelledby="brokers">
     <h2 id="brokers">{t('brokers')}</h2>
     <p class="none">
       {t('brokers.about', { addresses: name_servers.map(({ address }) => address).join(', ') })}

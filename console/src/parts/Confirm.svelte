@@ -11,6 +11,8 @@
     title: string;
     /** What will be lost, or what else follows. */
     loss: string;
+    /** What follows in detail. */
+    points?: string[];
     /** The user must type it: for what cannot be made again. */
     name?: string;
     /** Nothing confirmed is lost, so the button is no warning. */
@@ -23,7 +25,7 @@
     ondone?: () => void;
     onclose: () => void;
   }
-  const { title, loss, name, isHarmless, verb, done, run, ondone, onclose }: Props = $props();
+  const { title, loss, points = [], name, isHarmless, verb, done, run, ondone, onclose }: Props = $props();
   const action = new Action();
   let typed = $state('');
   const isConfirmed = $derived(name === undefined || typed === name || typed === printable(name));
@@ -40,6 +42,11 @@
 <Dialog {title} {onclose}>
   <form onsubmit={submit}>
     <p>{loss}</p>
+    {#if points.length > 0}
+      <ul>
+        {#each points as point (point)}<li class="name">{point}</li>{/each}
+      </ul>
+    {/if}
     <Failure error={action.error} />
     {#if name !== undefined}
       <label>

@@ -17,7 +17,7 @@
     min="0"
     max={Math.max(limit, 1)}
     value={Math.min(used, limit)}
-    class={{ alarm: isAlarm }}
+    class={{ alarm: isAlarm || used > limit }}
   ></meter>
   <span class="text">{text}</span>
 </div>

@@ -1,14 +1,14 @@
 <!-- Whether a member of the cluster is well, and if not, why and since when. -->
 <script lang="ts">
   import { now } from '../lib/clock';
-  import { type ClusterStatus, fallsBehind, isLeadersView, type MemberRow, roleOf } from '../lib/cluster';
+  import { type ClusterStatus, isLeadersView, type MemberRow, roleOf } from '../lib/cluster';
   import { duration } from '../lib/format';
   import { t, wordOr } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
   /** `time` is that of the status. */
   const { status, time, member }: { status: ClusterStatus; time: number; member: MemberRow } = $props();
-  const isUnwell = $derived(!member.is_connected || fallsBehind(member));
+  const isUnwell = $derived(!member.is_connected || member.outlook.falls_behind);
   const state = $derived.by(() => {
     if (!member.is_connected) return t('lag.disconnected');
     if (!isLeadersView(status)) return t('member.connected');

@@ -3,14 +3,15 @@
   import { now } from '../lib/clock';
   import { contentsOf, type Finding, pageOfOwner, problemOf, valuesOf } from '../lib/diagnosis';
   import { bytes, duration, exactTime } from '../lib/format';
-  import { t, translated } from '../lib/words.svelte';
+  import { t, translated, wordOr } from '../lib/words.svelte';
+  import NextSteps from './NextSteps.svelte';
 
   const { finding }: { finding: Finding } = $props();
   /** Of an unknown one, there is only the text of the server. */
   const problem = $derived(problemOf(finding));
 </script>
 
-<div class={['problem', { stacked: finding.remedies }]}>
+<div class={['problem', { stacked: finding.remedies ?? finding.next_steps }]}>
   <span>
     {problem ? t(`problem.${problem}`, valuesOf(finding)) : translated(finding.text)}
     {#if finding.since_ms}
@@ -37,7 +38,10 @@
       {#each finding.remedies ?? [] as remedy, at (at)}<span class="line">
           {t(`remedy.${remedy}`)}
         </span>{/each}
-      {t(`advice.${problem}`)}
+      {#if finding.next_steps}<NextSteps steps={finding.next_steps} />{:else}{wordOr(
+          `advice.${problem}`,
+          '',
+        )}{/if}
     </small>{/if}
 </div>
 

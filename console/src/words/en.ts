@@ -128,7 +128,7 @@ export const en = {
   'alarms.duration': 'Duration',
   'alarms.kind': 'Alarm',
   'alarms.node': 'Node',
-  'problem.memory_alarm': 'The memory alarm is blocking publishers: {used} in use, the limit is {limit}',
+  'problem.memory_alarm': 'This node has a memory alarm: {used} in use, the limit is {limit}',
   'problem.disk_alarm': 'This node has a disk alarm: {free} free in {path}, the limit is {limit}',
   'problem.vhost_full':
     'The publishers of virtual host {vhost} are blocked: its messages have reached {limit}',
@@ -198,14 +198,12 @@ export const en = {
     '{count} messages wait, because a policy limits the deliveries per second',
   ],
   'problem.bridge_fails': 'The bridge does not forward. {reason}',
-  'problem.no_leader': 'No client is served: {text}',
+  'problem.no_leader': 'This node serves no clients: {text}',
   'problem.cluster_at_risk': 'The cluster has an alarm: {text}',
   'problem.member_absent': 'The cluster is degraded: {target} is not connected',
   'problem.member_lags': 'The cluster is degraded: {target} falls behind',
   'problem.member_alarm': 'The cluster is degraded: {target} is short of memory or disk space',
-  'advice.memory_alarm':
-    'Consume or purge messages, or raise the limit. Publishers resume once memory is free.',
-  'advice.disk_alarm': 'The alarm ends once there is room, and blocked publishers resume.',
+  'advice.disk_alarm': 'The alarm ends within 30 s once there is room, and blocked publishers resume.',
   'advice.vhost_full': 'Consume or purge its queues, or raise its limit of stored bytes.',
   'advice.disk_nearly_full': 'The warning ends once there is room.',
   'advice.publishers_slowed': 'A faster disk helps, and for bursts a higher compaction.garbage_bytes_min.',
@@ -232,12 +230,10 @@ export const en = {
   'advice.paused':
     'Choose Resume on its page. Until then, TTL, length limits and retention still remove messages.',
   'advice.delivery_rate_reached': 'If the consumers can take more, raise max-delivery-rate in the policy.',
-  'advice.bridge_fails': 'Check the other broker, or edit the bridge and test its connection.',
-  'advice.no_leader': 'An election takes seconds. If it lasts, start the missing nodes.',
+  'advice.bridge_fails': 'Open the bridge to see each link with its error.',
   'advice.cluster_at_risk': 'The Cluster page shows each member.',
-  'advice.member_absent': 'Start it or replace it before another node fails.',
   'advice.member_lags': 'Check its disk and its network.',
-  'advice.member_alarm': 'Free some. If more members have an alarm, publishers are blocked.',
+  'advice.member_alarm': 'Free memory or disk space on that node.',
   'advice.group_falls_behind':
     'Open the group to see which queues lag and who reads them. Check that member, or add members.',
   'advice.unroutable_dropped':
@@ -250,6 +246,22 @@ export const en = {
   'advice.certificate_broken':
     'Correct the file before you restart the server. Until then, it keeps the old one.',
   'advice.certificate_expires': 'Replace its file. The server reads the new one without a restart.',
+  'next.await_election': 'Wait for the election, which takes seconds.',
+  'next.start_members': 'Start the missing nodes with their data, or repair the network.',
+  'next.replace_member': 'If the data of a node is lost, replace it.',
+  'next.take_over':
+    'If they stay stopped, take over on this node’s page Cluster. That can lose confirmed messages.',
+  'next.take_over_on_learner':
+    'If they stay stopped, take over in the console of a learner. That can lose confirmed messages.',
+  'next.force_recover':
+    'If they are lost for good, force a node with data to serve alone. That can lose confirmed messages.',
+  'next.repair_members': 'Free or repair the disks of the members that lag, and check their network.',
+  'next.free_members': 'Free memory or disk space on the members that have an alarm.',
+  'next.consume_queues': 'Consume or purge the largest non-durable queues.',
+  'next.raise_memory_limit': 'Raise limits.memory_bytes, if the machine has the memory.',
+  'next.await_alarm_end': 'There is enough room again, so the alarm ends within 30 s.',
+  'next.clear_alarm':
+    'An operator has raised this alarm. End it with rabbit_alarm:clear_alarm in “rabbitmqctl eval”, or restart the node.',
 
   // Messages in numbers
   messages: 'Messages',
@@ -297,6 +309,8 @@ export const en = {
   memory: 'Memory',
   'memory.leader': '{name} (leader)',
   'memory.process': 'Server process',
+  'memory.queues': 'Largest non-durable queues',
+  'memory.queues.about': 'They keep their messages in memory. A size includes what has been spilled to disk.',
   'memory.holders': 'Largest holders',
   'memory.holders.about':
     'Sizes are estimates. Near the limit, the largest holder is slowed or refused first.',
@@ -939,7 +953,7 @@ export const en = {
 
   // Policies
   'bridges.about':
-    'A bridge moves messages between this broker and others. A message leaves its source after the target has confirmed it.',
+    'A bridge moves messages between this broker and others. By default, a message leaves its source after the target has confirmed it.',
   'bridges.hidden': 'Only administrators and policymakers see the bridges.',
   'bridges.empty': 'There are no bridges.',
   'bridge.add': 'New bridge',
@@ -1046,7 +1060,8 @@ export const en = {
     'It is rejected at the source. If that is another broker without a dead-letter target, it is lost.',
   'bridge.skip.done': 'The message was skipped',
   'bridge.delete.title': 'Delete this bridge?',
-  'bridge.delete.loss': 'It stops forwarding. Unconfirmed messages stay in the source queue.',
+  'bridge.delete.loss':
+    'It stops forwarding. With the default ack-mode, unconfirmed messages stay in a source queue. What waits for it at a source exchange can be lost.',
   'bridge.delete.loss.upstream':
     'Its links end. The queues of federated exchanges at the upstream can be deleted with their messages.',
 
@@ -1128,15 +1143,32 @@ export const en = {
   'cluster.machine_version': 'Machine version',
   'cluster.changes': 'Changes of leader',
   'cluster.changes.when': 'When',
-  'cluster.recover': 'If they are lost for good',
+  'cluster.recover': 'How to recover',
   take_over: 'Take over',
-  'take_over.contact': 'Contact with {other} ended: {time}.',
-  'take_over.no_contact': 'before this node was started',
-  'take_over.in_step': 'This node was in step.',
-  'take_over.behind': 'This node may lack confirmed messages.',
-  'take_over.site':
-    'The log of this node ends at {time}, so later messages may be missing. These become the voters: {voters}. The old voters must be stopped: {other}. They return as learners.',
-  'take_over.stop': '{other} must be stopped. If it has served alone, it keeps its data aside.',
+  'take_over.loss': '{name} will lead in place of {other}.',
+  'take_over.done':
+    '{name} takes over, and leads once it has opened its data again. Confirms have one copy until another node has joined it. All sessions end, so log in again.',
+  'take_over.warning.contact_ended': 'Contact with {other} ended at {ended}.',
+  'take_over.warning.no_contact_since_start': 'Contact with {other} ended before this node was started.',
+  'take_over.warning.no_contact_since_stop': 'Contact with {other} ended when this node stopped, or earlier.',
+  'take_over.warning.log_end': 'The log of {name} ends at index {index}, dated {time}, which is {age} ago.',
+  'take_over.warning.longer_log': '{longer} has a later log. This node gets the rest from there first.',
+  'take_over.warning.was_in_step':
+    'This node was in step then: it has everything that was confirmed until then.',
+  'take_over.warning.was_behind': 'This node was not in step then: it may lack confirmed messages.',
+  'take_over.warning.step_unknown':
+    'This node cannot tell whether it was in step then: it may lack confirmed messages.',
+  'take_over.warning.has_no_vote':
+    'This node has no vote: it lacks the messages that were confirmed without waiting for it.',
+  'take_over.warning.later_messages_missing':
+    'Messages that were confirmed after the end of the log are missing, and those that were acknowledged after it come again.',
+  'take_over.warning.new_voters': 'These members become the voters: {voters}.',
+  'take_over.warning.stop_other':
+    '{other} must be stopped: if it still runs, both nodes serve until they meet. When it returns, it follows this node. If it has served alone, it keeps its data aside, with an alarm.',
+  'take_over.warning.stop_old_voters':
+    'The old voters must be stopped: {other}. If they still run, both sites serve until they meet. They return as learners, and keep aside what only they have.',
+  'take_over.warning.others_become_learners': 'All other members with data become learners.',
+  'take_over.warning.nothing_lost': 'Nothing is lost.',
   'silent.no_answer': '{name} is missing here, because it does not answer.',
   'silent.older_release': '{name} is missing here, because it runs an older release.',
   'silent.not_asked': '{name} is missing here: without a leader, a node shows only itself.',
@@ -1146,10 +1178,14 @@ export const en = {
   'cluster.copy.of': '{sent} of {total}',
   'cluster.lead': 'Make leader',
   'cluster.lead.title': 'Make {name} the leader',
-  'cluster.lead.loss':
-    'All clients lose their connection once, and connect again. Exclusive and temporary queues end. {name} takes over with every confirmed message.',
+  'cluster.lead.loss': '{name} takes over with every confirmed message.',
   'cluster.lead.verb': 'Hand over',
   'cluster.lead.done': '{name} is the leader',
+  'clients.amqp_stays': 'Clients of AMQP 0-9-1 notice a pause and stay connected, with few exceptions.',
+  'clients.amqp_closes_at_some': 'Those at a node whose [amqp] or [interceptors] differ must connect again.',
+  'clients.remoting_stays': 'Clients of RocketMQ’s remoting stay connected.',
+  'clients.others_reconnect':
+    'Clients of JMS, AMQP 1.0, STOMP, MQTT, streams and gRPC must connect again, and lose their exclusive and temporary queues.',
   'cluster.replace': 'Replace',
   'cluster.forget': 'Forget',
   'cluster.forget.title': 'Forget {name}',
@@ -1163,32 +1199,36 @@ export const en = {
     '{leader} leads. Any {count} nodes can fail, and nothing confirmed is lost.',
   ],
   'condition.attention': 'Needs attention',
-  'condition.attention.about': [
-    '{leader} leads, and any one voter can still fail. See what is marked below.',
-    '{leader} leads, and any {count} voters can still fail. See what is marked below.',
-  ],
+  'condition.attention.about': '{leader} leads, and clients are served. See what is marked below.',
   'condition.no_spare': 'The next failure stops the cluster',
   'condition.no_spare.about':
-    '{leader} leads, and clients are served. {working} of {all} voters work, and {needed} are needed. Repair a node, or add one.',
+    '{leader} leads, and clients are served. {working} of {all} voters work, and {needed} are needed.',
   'condition.alone': 'One node decides alone',
   'condition.alone.about':
     'Only {leader} votes. If it fails, the cluster waits for it. A failover needs a second voter with data.',
   'condition.one_copy': 'New messages have only one copy',
   'condition.one_copy.about':
-    'Only {leader} stores what is confirmed. If it fails, the cluster waits for it. Bring another node with data back, or add one.',
+    'Only {leader} stores what is confirmed. If it fails, the cluster waits for it.',
   'condition.pair': 'A pair, in step',
   'condition.pair.about':
     '{leader} leads, and both nodes store what is confirmed. Either can be stopped or killed. If the machine of {leader} falls silent, the other waits for an operator.',
   'condition.pair_attention': 'A pair that needs attention',
   'condition.pair_attention.about':
     '{leader} leads, and both nodes store what is confirmed. See what is marked below.',
+  'condition.pair_indirect': 'A pair with a proxy between its nodes',
+  'condition.pair_indirect.about':
+    'Both nodes store what is confirmed, and either can be stopped. If {leader} is killed or falls silent, the other waits for an operator, because a TCP proxy is between them.',
+  'condition.confirms_nothing': 'Nothing is confirmed',
+  'condition.confirms_nothing.about':
+    '{working} of {all} voters store entries, and {needed} are needed. Publishers and consumers wait.',
+  'condition.unknown': 'The condition is unknown',
+  'condition.unknown.about': 'Reload this page.',
   'condition.pair_behind': 'The pair is not in step',
   'condition.pair_behind.about': 'Until the other node has caught up, the cluster stops if {leader} fails.',
   'condition.pair_waits': 'This node waits for its partner',
-  'condition.pair_waits.about':
-    '{partner} does not answer, and may be serving alone. Start it, or repair the network. Take over only if it stays stopped.',
+  'condition.pair_waits.about': '{partner} does not answer, and may be serving alone.',
   'condition.blocked': 'Publishers are blocked',
-  'condition.blocked.about': 'Consumers go on. Free memory or disk space on the members that have an alarm.',
+  'condition.blocked.about': 'The leader or too many voters have an alarm. Consumers go on.',
   'condition.forming': 'The cluster is forming',
   'condition.forming.about': 'Clients are served when the new members have their copies.',
   'condition.electing': 'Electing a leader',
@@ -1196,14 +1236,9 @@ export const en = {
     '{connected} of {all} voters are connected, which is enough. Clients wait for a few seconds, and nothing confirmed is lost.',
   'condition.no_majority': 'No majority: this node serves no clients',
   'condition.no_majority.about':
-    'It reaches {connected} of {all} voters, counting itself, and needs {needed}. Nothing confirmed is lost. Start the missing nodes, or repair the network.',
-  'condition.no_majority.learner':
-    'This learner reaches {connected} of {all} voters, which may still be serving. It may lack their last confirmed messages, and a take-over would lose those. If you can, start the voters or repair the network.',
-  'condition.no_majority.take_over':
-    'It reaches {connected} of {all} voters, counting itself, and needs {needed}. A take-over would lose the confirmed messages that this node lacks. If you can, start the missing node or repair the network.',
+    'It reaches {connected} of {all} voters, and needs {needed}. The others may still be serving, and may have confirmed messages that this node lacks.',
   'condition.awaits': 'No leader: a member must return',
-  'condition.awaits.about':
-    'Only it may have the last confirmed messages, so no other node is elected. Start all members.',
+  'condition.awaits.about': 'Only it may have the last confirmed messages, so no other node is elected.',
   'condition.unanswered': 'The leader does not answer',
   'condition.unanswered.about':
     '{own} gets no status from {leader}. If it stays silent, the others elect a new leader.',
@@ -1257,7 +1292,9 @@ export const en = {
   'consequence.take_over':
     'The other node takes over if the process ends. If the machine falls silent, it waits for an operator.',
   'consequence.stops': 'The cluster stops until a node returns.',
-  'consequence.election': 'The others elect a leader. All clients connect again.',
+  'consequence.blocks': 'Publishers are blocked until it returns, because another voter has an alarm.',
+  'consequence.election':
+    'The others elect a leader. Its own clients connect again, and so do those of all protocols but AMQP 0-9-1 and RocketMQ’s remoting.',
   'consequence.one_copy': 'The cluster goes on, with one copy of new messages.',
   'consequence.reconnect': 'The cluster goes on. Its clients move to another node.',
   'consequence.nothing': 'The cluster goes on. Clients notice nothing.',
@@ -1288,10 +1325,11 @@ export const en = {
   'replace.step.catch_up': 'It catches up and joins',
   'replace.step.forget': 'Forget the old member',
   'replace.step_done': 'Done',
+  'replace.wait': 'Wait: the cluster cannot admit a new node now. Stop no node, and empty no data directory.',
   'replace.stop':
     'It is still connected. Stop it, so that the new node can take its name. If it leads, it hands over first.',
   'replace.stop.no_spare':
-    'Do not stop it yet: the cluster would stop with it. Bring the missing node back first, or choose another name.',
+    'Do not stop it yet: the cluster would stop with it. Repair the other members first, or choose another name.',
   'replace.own': '{old} serves this page. Continue in the console of another member.',
   'replace.start.file': 'On the new machine, save this as troika.toml. It has the settings of {own}.',
   'replace.start.secret':

@@ -11,8 +11,6 @@ export const reasons: Record<string, string> = {
   'an unknown size': '未知大小',
   'publishers are blocked by': '生产者已被阻塞，原因是',
   'this node has': '本节点出现',
-  '{} the memory alarm: the server uses {}, limits.memory_bytes is {}':
-    '{*1}内存告警：服务器已使用 {*2}，limits.memory_bytes 为 {*3}',
   '{} the disk alarm: {} are free in {}, limits.disk_free_bytes is {}':
     '{*1}磁盘告警：{3} 剩余 {*2}，limits.disk_free_bytes 为 {4}',
   '{} a disk that hangs: a write to {} has not ended for {} s':
@@ -204,41 +202,10 @@ export const reasons: Record<string, string> = {
   'one copy': '一个副本',
   '{} copies': '{1} 个副本',
   'the last leader': '上一任主节点',
-  'a member without a vote': '一个没有投票权的成员',
-  'the leader': '主节点',
-  'the cluster stops if {} fails, until it returns or `troika cluster take-over` promotes {}, which may lack the last confirms':
-    '如果 {1} 发生故障，集群将停止服务，直到它恢复，或用 `troika cluster take-over` 提升 {*2}（后者可能缺少最近确认的消息）',
-  'the cluster stops if {} fails, until it returns: it is the only voter':
-    '如果 {1} 发生故障，集群将停止服务，直到它恢复：它是唯一的投票成员',
-  'nothing is served until the voter returns, or `troika cluster take-over` promotes {}':
-    '在投票成员恢复，或用 `troika cluster take-over` 提升 {*1} 之前，无法提供服务',
-  'nothing is served until {} returns': '在 {*1} 恢复之前，无法提供服务',
-  'confirms have only {}; the cluster can stop if another voter fails, and then waits for {}':
-    '已确认的消息只有{*1}；如果再有一个投票成员发生故障，集群可能停止服务并等待 {*2}',
-  'only the leader can tell: this node reaches no majority': '只有主节点才能判断：本节点无法联系到多数成员',
-  'nothing is served until a majority of the voters is connected': '在多数投票成员连通之前，无法提供服务',
-  'publishers are blocked if a voter without an alarm fails, until it returns':
-    '如果某个没有告警的投票成员发生故障，生产者将被阻塞，直到它恢复',
-  'the cluster stops if another voter fails, until one returns':
-    '如果再有一个投票成员发生故障，集群将停止服务，直到有成员恢复',
-  'any one node can fail': '可以承受任意一个节点故障',
-  'any {} nodes can fail': '可以承受任意 {1} 个节点故障',
-  'in step with {}': '与 {1} 保持同步',
-  'serving without {}': '在没有 {1} 的情况下服务',
-  'not in step with {}': '与 {1} 不同步',
-  'electing a leader with {}': '正在与 {1} 选举主节点',
-  'waiting for {}': '正在等待 {1}',
-  'either node can be stopped or killed; if the machine of {} falls silent, the other waits for it or for {}':
-    '任一节点都可以被停止或终止；如果 {1} 所在的机器失去响应，另一个节点会等待它，或等待 {2}',
-  'either node can be stopped; if {} is killed or falls silent, the other waits for it or for {}, because a TCP proxy is between them':
-    '任一节点都可以被停止；由于两者之间有 TCP 代理，如果 {1} 被终止或失去响应，另一个节点会等待它，或等待 {2}',
-  'the cluster stops if {} fails, until it returns: confirms have only one copy':
-    '如果 {1} 发生故障，集群将停止服务，直到它恢复：已确认的消息只有一个副本',
-  'the cluster stops if {} fails, until it returns: the other node is not in step':
-    '如果 {1} 发生故障，集群将停止服务，直到它恢复：另一个节点尚未同步',
-  'nothing is served until a leader is elected': '在选出主节点之前，无法提供服务',
-  'this node serves nothing until {} returns, or {} makes it lead':
-    '在 {1} 恢复，或用 {2} 使本节点成为主节点之前，本节点不提供服务',
+  '{} was ahead of the node that took over, and keeps its data in {}: it may hold confirmed messages that the cluster lacks. `troika restore FOLDER` adds them to the cluster, and with --list shows them':
+    '{1} 的进度曾领先于接管的节点，它的数据保留在 {2}：其中可能有集群缺少的已确认消息。`troika restore FOLDER` 可将它们加入集群，加上 --list 则只列出它们',
+  "{} has other messages under this broker's name, so this slave keeps its own and serves nobody. To follow that master, stop this slave, move its data directory away, and start it. To go on with its messages, stop the other brokers of this name, move their data directories away, and run `troika cluster take-over` here":
+    '{1} 以本 Broker 的名称保存着另一批消息，因此本从节点保留自己的消息，不提供服务。要跟随该主节点，请停止本从节点，移走其数据目录后再启动。要继续使用本节点的消息，请停止其他同名 Broker，移走它们的数据目录，再在此执行 `troika cluster take-over`',
   'confirms have only one copy: {} is absent or behind, and this node serves alone':
     '已确认的消息只有一个副本：{1} 不在线或已落后，本节点正在单独服务',
   'confirms have only one copy: this node is the only voter, and the other members are absent or behind; bring one back, or forget those that never return':

@@ -1,24 +1,16 @@
 <!-- The cluster in one sentence, what the next failure would do, and what an operator must see to. -->
 <script lang="ts">
-  import {
-    aboutOf,
-    canTakeOver,
-    type ClusterStatus,
-    conditionOf,
-    severityOf,
-    spareOf,
-    votesOf,
-  } from '../../lib/cluster';
+  import { type ClusterStatus, severityOf } from '../../lib/cluster';
   import { t, translated } from '../../lib/words.svelte';
   import Icon from '../../parts/Icon.svelte';
+  import NextSteps from '../../parts/NextSteps.svelte';
 
   const { status }: { status: ClusterStatus } = $props();
-  const condition = $derived(conditionOf(status));
+  const { condition, votes, next_steps: steps } = $derived(status.outlook);
   const severity = $derived(severityOf(condition));
   const values = $derived({
-    ...votesOf(status.members),
-    connected: status.members.filter((member) => member.is_voter && member.is_connected).length,
-    count: spareOf(status.members),
+    ...votes,
+    count: votes.spare,
     leader: status.leader ?? '',
     own: status.name,
     partner: status.pair?.partner ?? '',
@@ -29,11 +21,8 @@
   const ofLeader = $derived(
     (status.leaders_alarms ?? []).map((alarm) => t('cluster.leaders_alarm', { alarm: translated(alarm) })),
   );
-  const proxy = $derived(
-    status.pair?.state === 'in-step' && !status.pair.is_direct ? [translated(status.next_failure)] : [],
-  );
   const own = $derived([status.progress ?? [], status.alarms].flat().map(translated));
-  const notes = $derived(new Set([own, ofLeader, proxy, upgrade].flat()));
+  const notes = $derived(new Set([own, ofLeader, upgrade].flat()));
 </script>
 
 <section class={['verdict', severity]} aria-live="polite">
@@ -41,12 +30,8 @@
     <Icon name={severity === 'ok' ? 'check' : 'warning'} />
     {t(`condition.${condition}`)}
   </h2>
-  <p class="name">
-    {t(aboutOf(status), values)}
-    {#if condition === 'no_majority' && !canTakeOver(status)}
-      <a href={t('manual.recover')} target="_blank">{t('cluster.recover')}</a>
-    {/if}
-  </p>
+  <p class="name">{t(`condition.${condition}.about`, values)}</p>
+  {#if steps.length > 0}<p><NextSteps {steps} /></p>{/if}
   {#if notes.size > 0}
     <ul class="plain">
       {#each notes as note (note)}<li class="name">{note}</li>{/each}
@@ -58,10 +43,6 @@
   p {
     max-width: none;
     margin: 0.2rem 0 0 1.55rem;
-  }
-  a {
-    color: var(--ink);
-    white-space: nowrap;
   }
   .plain {
     margin: 0.6rem 0 -0.3rem 1.55rem;

@@ -1,11 +1,8 @@
 <!-- One member. Its five parts line up with those of its neighbours. -->
 <script lang="ts">
   import {
-    canLead,
     type ClusterStatus,
-    consequenceOf,
     hasOtherDigest,
-    hasWrongClock,
     isLeadersView,
     type MemberRow,
     roleOf,
@@ -29,15 +26,14 @@
   const { status, time, member, mayChange, onask }: Props = $props();
   const id = $props.id();
   const role = $derived(roleOf(status, member));
-  const consequence = $derived(consequenceOf(status, member));
+  const consequence = $derived(member.outlook.if_it_fails);
+  const actions = $derived(mayChange ? member.outlook.actions.filter((one) => one !== 'other') : []);
   const isMeasured = $derived(isLeadersView(status) && role !== 'witness');
   /** What the server knows beyond "it is not connected". */
   const detail = $derived(
     member.is_connected ? undefined : member.lag_reason?.replace(/^it is not connected:? ?/, ''),
   );
   const hasCopy = $derived(status.copies.some(({ to }) => to === member.name));
-  /** `forget` removes all members of a name. */
-  const hasTwin = $derived(status.members.some((one) => one !== member && one.name === member.name));
   const lagTime = (ms: number | null) => ((ms ?? 0) < 1000 ? milliseconds(ms) : duration(ms));
   /** The last report of an absent member is out of date. */
   const known = (text: string | undefined) => (member.is_connected && text) || '–';
@@ -79,7 +75,7 @@
           ? t('member.clock.reference')
           : offset(member.clock_offset_ms),
       ),
-      member.is_connected && hasWrongClock(member),
+      member.is_connected && member.outlook.has_wrong_clock,
     )}
     {@render fact(t('member.file'), known(file && t(`member.file.${file}`)), file === 'differs')}
     {@render fact(
@@ -92,23 +88,17 @@
     {@render fact(t('cluster.machine_version'), count(member.machine_version))}
   </dl>
   <div class={{ next: consequence }}>
-    {#if consequence}
+    {#if consequence && consequence !== 'other'}
       <small>{t('cluster.failure')}</small>
       <span class={{ stops: consequence === 'stops' }}>{t(`consequence.${consequence}`)}</span>
     {/if}
   </div>
-  <div class={{ changes: mayChange }}>
-    {#if mayChange && !hasTwin}
-      {#if canLead(member)}
-        <button aria-describedby={id} onclick={() => onask('lead')}>{t('cluster.lead')}</button>
-      {/if}
-      <button aria-describedby={id} onclick={() => onask('replace')}>{t('cluster.replace')}</button>
-      {#if !member.is_connected}
-        <button class="danger" aria-describedby={id} onclick={() => onask('forget')}>
-          {t('cluster.forget')}
-        </button>
-      {/if}
-    {/if}
+  <div class={{ changes: actions.length > 0 }}>
+    {#each actions as action (action)}
+      <button class={{ danger: action === 'forget' }} aria-describedby={id} onclick={() => onask(action)}>
+        {t(`cluster.${action}`)}
+      </button>
+    {/each}
   </div>
 </li>
 

@@ -2,7 +2,7 @@
 <script lang="ts">
   import type { SettingRow } from '../../lib/answers';
   import { get } from '../../lib/api';
-  import { type ClusterStatus, leaderOf, type MemberRow, spareOf } from '../../lib/cluster';
+  import { type ClusterStatus, leaderOf, type MemberRow } from '../../lib/cluster';
   import { polled } from '../../lib/live.svelte';
   import * as replacement from '../../lib/replacement';
   import { t } from '../../lib/words.svelte';
@@ -41,6 +41,8 @@
     if (seen === 'copy') hasCopied = true;
   });
   const stage = $derived(seen === 'start' && hasCopied ? 'copy' : seen);
+  /** Without a leader that commits, nobody admits a new node, and the old one's data may be the way back. */
+  const mustWait = $derived(['stop', 'start'].includes(stage) && old?.outlook.actions.length === 0);
   const isDone = (step: replacement.Stage) =>
     replacement.STAGES.indexOf(step) < replacement.STAGES.indexOf(stage);
   const takeFocus = (heading: HTMLElement) => void setTimeout(() => heading.focus());
@@ -62,10 +64,10 @@
         <h3 class="name">{t(`replace.step.${step}`, values)}</h3>
         {#if step === stage}
           <div class="body">
-            {#if step === 'stop'}
-              <p>
-                {t(spareOf(status.members) < 1 && old?.is_voter ? 'replace.stop.no_spare' : 'replace.stop')}
-              </p>
+            {#if mustWait}
+              <p>{t('replace.wait')}</p>
+            {:else if step === 'stop'}
+              <p>{t(old?.outlook.if_it_fails === 'stops' ? 'replace.stop.no_spare' : 'replace.stop')}</p>
               {#if own === plan.old}<p>{t('replace.own', values)}</p>{/if}
             {:else if step === 'start'}
               <p class="name">{t('replace.start.file', values)}</p>

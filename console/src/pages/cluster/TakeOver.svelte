@@ -1,29 +1,31 @@
 <!-- Makes the node that serves the page lead in place of its silent leader. It first shows what the node knows. -->
 <script lang="ts">
   import { Action } from '../../lib/action.svelte';
-  import { type ClusterStatus } from '../../lib/cluster';
-  import { takeOver, type TakeOverReport } from '../../lib/cluster-requests';
-  import { language, t } from '../../lib/words.svelte';
+  import type { TakeOverAnswer } from '../../lib/answers';
+  import { takeOver } from '../../lib/cluster-requests';
+  import { duration, exactTime } from '../../lib/format';
+  import { notifyUntilClosed } from '../../lib/notices.svelte';
+  import { t } from '../../lib/words.svelte';
   import Confirm from '../../parts/Confirm.svelte';
   import Failure from '../../parts/Failure.svelte';
 
-  const { status }: { status: ClusterStatus } = $props();
   const examination = new Action();
-  let report = $state.raw<TakeOverReport | undefined>();
+  let report = $state.raw<TakeOverAnswer | undefined>();
 
-  function warning(known: TakeOverReport): string {
-    const { contact_ended_ms: ended, was_in_step: wasInStep, voters = [] } = known;
-    const other = known.leaders.join(', ');
-    if (voters.length > 0) {
-      const time = new Date(known.last_entry_ms).toLocaleString(language());
-      return t('take_over.site', { time, voters: voters.join(', '), other });
-    }
-    const time = ended ? new Date(ended).toLocaleString(language()) : t('take_over.no_contact');
-    return [
-      t('take_over.contact', { other, time }),
-      t(wasInStep ? 'take_over.in_step' : 'take_over.behind'),
-      t('take_over.stop', { other }),
-    ].join(' ');
+  const valuesOf = (known: TakeOverAnswer) => ({
+    name: known.name,
+    other: known.leaders.join(', '),
+    voters: known.voters.join(', '),
+    longer: known.longer_log ?? '',
+    ended: exactTime(known.contact_ended_ms),
+    index: known.last_index,
+    time: exactTime(known.last_entry_ms),
+    age: duration(known.last_entry_age_ms),
+  });
+
+  /** The result must outlast this page, which gives way to the login. */
+  async function run() {
+    notifyUntilClosed(t('take_over.done', valuesOf(await takeOver({ dry_run: false }))));
   }
 </script>
 
@@ -39,12 +41,14 @@
 </section>
 
 {#if report}
+  {const values = $derived(valuesOf(report))}
   <Confirm
     title={t('take_over')}
-    loss={warning(report)}
-    name={status.name}
+    loss={t('take_over.loss', values)}
+    points={report.warnings.map((warning) => t(`take_over.warning.${warning}`, values))}
+    name={report.name}
     verb={t('take_over')}
-    run={() => takeOver({ dry_run: false })}
+    {run}
     onclose={() => (report = undefined)}
   />
 {/if}
