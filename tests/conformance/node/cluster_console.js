@@ -1,22 +1,18 @@
 // The console's page about the cluster in a real browser, on a follower of three real nodes. An administrator hands
 // over the lead, replaces a dead node with the configuration that the page shows, and sees the majority go.
 //
-// `nodes` has the addresses of the three members and of a fourth machine. The harness executes `OPERATE` lines.
+// `nodes` has the addresses of the three members and of a fourth machine.
 'use strict';
 
-const { execFileSync } = require('node:child_process');
 const { readFileSync } = require('node:fs');
-const { createInterface } = require('node:readline');
-
-const { chromium } = require('playwright-core');
 
 const { args, assert, run } = require('./scenario');
 const { patientPage } = require('./timeouts');
+const { launch, logIn, operate, SOON, until } = require('./watching');
 
 const [own, second, dead, added] = args.nodes.split(',');
 const address = `http://${own}:15672`;
 const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
-const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
 let browser;
 let page;
@@ -30,20 +26,6 @@ const member = (host) => page.getByRole('listitem', { name: named(host), exact: 
 const dialog = () => page.getByRole('dialog');
 const step = (name) => page.locator('[aria-current=step]').filter({ hasText: name });
 
-async function operate(...words) {
-  console.log(`OPERATE ${words.join(' ')}`);
-  assert.equal((await answers.next()).value, 'DONE');
-}
-
-/** A machine that starves a node causes an election at any moment, so a request may have to be repeated. */
-async function until(isDone, attempt) {
-  while (!(await isDone())) {
-    await attempt().catch(() => {});
-    await page.waitForTimeout(200);
-  }
-}
-const SOON = { timeout: 5000 };
-
 async function open(name, password) {
   page = await patientPage(browser, { locale: 'en-GB', viewport: { width: 1280, height: 800 } });
   page.on('pageerror', (error) => errors.push(String(error)));
@@ -52,15 +34,8 @@ async function open(name, password) {
     if (line.type() === 'error' && !line.text().includes('status of 503')) errors.push(line.text());
   });
   await page.goto(`${address}/#/cluster`);
-  await page.getByLabel('User', { exact: true }).fill(name);
-  await until(
-    () => heading('Cluster').isVisible(),
-    async () => {
-      await page.getByLabel('Password', { exact: true }).fill(password, SOON);
-      await button('Log in').click(SOON);
-      await heading('Cluster').waitFor(SOON);
-    },
-  );
+  await logIn(page, name, password);
+  await heading('Cluster').waitFor();
 }
 
 /** Checks the page as it is, wide and light, and narrow and dark. */
@@ -84,9 +59,7 @@ async function check() {
 }
 
 async function a_monitoring_user_sees_and_cannot_change() {
-  const executablePath = execFileSync('which', ['chromium']).toString().trim();
-  const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
-  browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
+  browser = await launch();
   await open('mona', 'looks');
   await heading('Healthy').waitFor();
   assert.equal(await page.locator('main').getByRole('button').count(), 0);

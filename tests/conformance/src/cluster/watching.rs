@@ -5,10 +5,11 @@
 use std::fs;
 use std::process::Command;
 
-use super::machine::SECRET;
-use super::nodes::TestCluster;
-use super::{ClusterCase, ClusterTrial, at_path};
+use super::machine::{MachineRole, SECRET};
+use super::nodes::{PROXY, TestCluster};
+use super::{ClusterCase, ClusterTrial, at_path, proxy};
 use crate::case::ProgramLanguage;
+use crate::network::BridgedNetwork;
 use crate::process;
 use crate::program::{self, ProgramEvent, RunningProgram};
 use crate::toolchain::{ScenarioNeed, system};
@@ -22,19 +23,42 @@ pub const SCENARIOS: &[ClusterCase] = &[
         ..ClusterCase::new("console", console)
     },
     ClusterCase {
+        needs: &[
+            ScenarioNeed::NodePackages,
+            ScenarioNeed::Tool(system::CHROMIUM),
+            ScenarioNeed::Haproxy,
+        ],
+        ..ClusterCase::new("console advises during failures", advice)
+    },
+    ClusterCase {
+        needs: &[
+            ScenarioNeed::NodePackages,
+            ScenarioNeed::Tool(system::CHROMIUM),
+        ],
+        ..ClusterCase::new("console explains alarms", alarms)
+    },
+    ClusterCase {
         needs: &[ScenarioNeed::PythonPackages, ScenarioNeed::Prometheus],
         ..ClusterCase::new("prometheus", prometheus)
     },
 ];
 
 const CONSOLE: &str = "cluster_console";
+const ADVICE: &str = "cluster_advice";
+const ALARMS: &str = "console_alarms";
 const METRICS: &str = "cluster_metrics";
 /// The programs of these scenarios.
-pub const WATCHERS: [&str; 2] = [CONSOLE, METRICS];
+pub const WATCHERS: [&str; 4] = [CONSOLE, ADVICE, ALARMS, METRICS];
 
 /// At this rate, the copy of the ballast does not end before the browser has seen it.
 const SLOW_COPY: (&str, &str) = ("TROIKA__CLUSTER__COPY_BYTES_PER_SECOND", "10000");
 const BALLAST_MEGABYTES: u64 = 8;
+/// Nothing is spilled before the memory alarm.
+const ALARM_LIMITS: &str = "[limits]
+memory_bytes = 100000000
+volatile_bytes = 500000000
+disk_free_bytes = 100000000
+";
 
 fn console(trial: &mut ClusterTrial) -> Result<String, String> {
     let cluster = &mut trial.cluster;
@@ -49,6 +73,37 @@ fn console(trial: &mut ClusterTrial) -> Result<String, String> {
     watch(cluster, ProgramLanguage::Node, CONSOLE, &secret)?;
     cluster.members = vec![0, 1, added];
     cluster.wait_until_whole()?;
+    Ok(String::new())
+}
+
+/// Three voters behind HAProxy, and two learners.
+fn advice(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    let _proxy = proxy::start(cluster)?;
+    for _ in 0..2 {
+        let learner = cluster.add_machine()?;
+        cluster.nodes[learner].role = MachineRole::Learner;
+        cluster.members.push(learner);
+    }
+    cluster.configure_all("")?;
+    cluster.start_all()?;
+    cluster.wait_until_whole()?;
+    let proxy = format!("proxy={}", BridgedNetwork::address(PROXY));
+    watch(cluster, ProgramLanguage::Node, ADVICE, &proxy)?;
+    Ok(String::new())
+}
+
+/// A single node with little memory and a small disk.
+fn alarms(trial: &mut ClusterTrial) -> Result<String, String> {
+    let cluster = &mut trial.cluster;
+    let node = &mut cluster.nodes[0];
+    node.has_default_settings = true;
+    node.replace_disk(300)?;
+    node.configure(&[], ALARM_LIMITS)?;
+    let disk = format!("disk={}", node.on_disk("").display());
+    cluster.start(0)?;
+    watch(cluster, ProgramLanguage::Node, ALARMS, &disk)?;
     Ok(String::new())
 }
 
@@ -93,11 +148,23 @@ fn watch(
 fn operate(cluster: &mut TestCluster, line: &str) -> Result<(), String> {
     let unknown = || format!("unknown request: {line}");
     let words: Vec<&str> = line.splitn(3, ' ').collect();
+    match words[..] {
+        ["await-whole"] => return cluster.wait_until_whole().map(drop),
+        ["publish", queue] => {
+            return cluster
+                .operate(&["send", queue, "--body", "text"])
+                .map(drop);
+        }
+        _ => {}
+    }
     let node = words.get(1).and_then(|word| word.parse::<usize>().ok());
     let node = node.ok_or_else(unknown)?;
     match words[..] {
         ["kill", _] => cluster.kill(node),
         ["start", _] => cluster.start(node)?,
+        ["stop", _] => cluster.nodes[node].stop()?,
+        ["pause", _] => cluster.nodes[node].pause(),
+        ["resume", _] => cluster.nodes[node].resume(),
         ["start-slowly", _] => {
             let machine = &mut cluster.nodes[node];
             let mut server = Command::new(&machine.binary);

@@ -36,6 +36,8 @@ const SLOW: &[&str] = &[
     "cluster cluster of DLedger's and a controller's files",
     "cluster confirms resume after a kill of the leader",
     "cluster console",
+    "cluster console advises during failures",
+    "cluster console explains alarms",
     "cluster disk space: a wiped member catches up under load without an alarm",
     "cluster disk space: each role's alarm ends when the messages are removed",
     "cluster elects under XA, jobs and STOMP",
