@@ -175,7 +175,7 @@ impl SimScenario {
         held.get(at).copied()
     }
 
-    fn settle_some(&mut self) {
+    pub fn settle_some(&mut self) {
         for _ in 0..1 + self.node.rng.below(12) {
             let Some(key) = self.pick_delivered(|_| true) else {
                 return;

@@ -181,6 +181,9 @@ impl Engine for SimEngine {
 
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, EngineError> {
         let messages = self.engine.step(batch, now)?;
+        if self.bug == InjectedBug::EarlyOmissions {
+            self.engine.omit_early();
+        }
         if self.bug != InjectedBug::EarlyConfirms {
             return Ok(messages);
         }

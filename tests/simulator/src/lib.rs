@@ -4,7 +4,7 @@
 //! scenarios each read takes up to a second.
 //!
 //! `frontends` adds the protocols. `cluster` runs both kinds of scenarios on three members. `jobs`,
-//! `leases` and `retained` have scenarios of their own. `bridges` has two brokers.
+//! `leases`, `omissions` and `retained` have scenarios of their own. `bridges` has two brokers.
 //! `fleet` has many idle connections. `fixture` serves the data directories of earlier versions.
 //!
 //! The crate has only tests. It controls the engine through `engine::simulation`.
@@ -56,6 +56,7 @@ mod judge;
 mod leases;
 mod message;
 mod node;
+mod omissions;
 mod partitions;
 mod publishers;
 mod queues;

@@ -13,6 +13,9 @@ use formats::language::StoredLanguage;
 /// The property with the number, by which a queue recognises duplicates.
 pub(super) const NUMBER: &str = "number";
 
+/// Of so many messages, one has 20 KB.
+pub(super) const LARGE_EVERY: u64 = 61;
+
 /// The property for filters.
 pub(super) fn parity(number: u64) -> &'static str {
     if number.is_multiple_of(2) {
@@ -45,7 +48,7 @@ pub(super) fn native(number: u64) -> (Vec<u8>, Range<u32>) {
     let start = native.len() as u32;
     native.extend_from_slice(format!("{number}:").as_bytes());
     // Most are short. Some need their own log entry or segment.
-    let filling = match number % 61 {
+    let filling = match number % LARGE_EVERY {
         0 => 20_000,
         1..6 => 2_000,
         rest => rest as usize,

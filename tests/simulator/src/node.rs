@@ -22,7 +22,7 @@ use super::cluster::{ClusterLayout, SimCluster};
 use super::counters::SimCounters;
 use super::event_loop::{SimEngine, SimEventLoop};
 use super::failure::{SimFailure, SimResult};
-use super::follower::SimFollower;
+use super::follower::{SimFollower, omitted_heads};
 use super::small_limits::{set_small_limits, set_small_spill, small_options, small_settings};
 
 /// Start time.
@@ -44,6 +44,8 @@ pub(crate) enum InjectedBug {
     IgnoredSyncs,
     /// Appended data is confirmed before it is durable.
     EarlyConfirms,
+    /// The log omits the records of messages that are not acknowledged.
+    EarlyOmissions,
     /// A crash loses a confirmed transaction.
     LostTransactions,
     /// A change of the lead loses log entries that are not durable.
@@ -176,11 +178,12 @@ impl SimNode {
         cluster.map_or(&self.disk, |it| &it.machines[it.serving].disk)
     }
 
-    /// Adds what has happened in the cluster.
+    /// Adds what has happened in the cluster, or to the follower.
     pub(super) fn report(&self, counters: &mut SimCounters) {
         if let Some(cluster) = &self.cluster {
             counters.add(&cluster.counters);
         }
+        counters.add(&self.follower.counters);
     }
 
     /// Lets a cluster get to its next lead.
@@ -454,16 +457,18 @@ impl SimNode {
                 self.cut_power_soon();
             }
             let now = self.now;
+            let mut omitted = Vec::new();
             let opened =
                 CheckedStore::read_manual(Arc::new(self.disk.clone()), self.options.clone())
                     .map_err(EngineError::from)
                     .and_then(|opened| {
+                        omitted = omitted_heads(&opened);
                         BrokerEngine::recover(&self.settings, opened, |floor| floor.max(now))
                     });
             match opened {
                 Ok(mut engine) => {
                     set_small_spill(&mut engine, &self.disk, self.generation, &mut self.rng);
-                    self.follower.attach(&mut engine);
+                    self.follower.attach(&mut engine, omitted);
                     let frontends = (self.new_frontends)(engine.identity());
                     let seed = self.seed ^ self.generation << 32;
                     let mut entropy = Rng(!seed);

@@ -44,18 +44,28 @@ impl SimScenario {
             for _ in 0..1 + self.node.rng.below(2) * self.node.rng.below(3) {
                 queues.insert(TARGETS[self.node.rng.below(TARGETS.len() as u64) as usize]);
             }
-            let token = self.node.token();
-            let (number, copies) = self.store(session, Some(token), &queues);
-            self.pending.insert(
-                token,
-                SimRequest::Stored {
-                    copies,
-                    partition: None,
-                    number,
-                    sequence: None,
-                },
-            );
+            let is_persistent = self.node.rng.below(4) > 0;
+            self.publish_to(session, &queues, is_persistent);
         }
+    }
+
+    pub fn publish_to(
+        &mut self,
+        session: SessionId,
+        queues: &BTreeSet<SimQueue>,
+        is_persistent: bool,
+    ) {
+        let token = self.node.token();
+        let (number, copies) = self.store(session, Some(token), queues, is_persistent);
+        self.pending.insert(
+            token,
+            SimRequest::Stored {
+                copies,
+                partition: None,
+                number,
+                sequence: None,
+            },
+        );
     }
 
     /// A message is sent to a queue.
@@ -71,9 +81,10 @@ impl SimScenario {
         session: SessionId,
         token: Option<Token>,
         queues: &BTreeSet<SimQueue>,
+        is_persistent: bool,
     ) -> (u64, Vec<SimMessageKey>) {
         let number = self.number();
-        let mut copy = SimCopy::new(self.node.rng.below(4) > 0);
+        let mut copy = SimCopy::new(is_persistent);
         let mut envelope = self.envelope(copy.persistent, "");
         // A message with an expiry time is sent only to this queue, because it would expire in the
         // others, too.
@@ -159,7 +170,8 @@ impl SimScenario {
         let group = self.queues.open_group();
         for _ in 0..many {
             let queue = [SimQueue::Plain, SimQueue::Strict][self.node.rng.below(2) as usize];
-            let (_, copies) = self.store(session, None, &BTreeSet::from([queue]));
+            let is_persistent = self.node.rng.below(4) > 0;
+            let (_, copies) = self.store(session, None, &BTreeSet::from([queue]), is_persistent);
             for key in copies {
                 self.queues.add_to_group(group, key);
             }

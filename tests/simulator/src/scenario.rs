@@ -172,6 +172,20 @@ pub(super) struct SimScenario {
 
 impl SimScenario {
     pub fn run(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimScenario> {
+        let steps = match setup {
+            SimSetup::Single => STEPS,
+            SimSetup::Cluster(_) => CLUSTER_STEPS,
+        };
+        SimScenario::run_steps(setup, seed, bug, steps, SimScenario::step)
+    }
+
+    pub fn run_steps(
+        setup: SimSetup,
+        seed: u64,
+        bug: InjectedBug,
+        steps: u64,
+        step: fn(&mut SimScenario) -> SimResult,
+    ) -> SimResult<SimScenario> {
         let mut node = SimNode::new(setup, seed, bug, |_| Frontends::default())?;
         let disk_percent = [15, 50, 90][node.rng.below(3) as usize];
         let appends = !seed.is_multiple_of(4);
@@ -204,6 +218,7 @@ impl SimScenario {
                 InjectedBug::NoBug
                 | InjectedBug::IgnoredSyncs
                 | InjectedBug::EarlyConfirms
+                | InjectedBug::EarlyOmissions
                 | InjectedBug::LostTransactions
                 | InjectedBug::AppliesUncommitted
                 | InjectedBug::CommitsAlone
@@ -213,17 +228,13 @@ impl SimScenario {
         if !seed.is_multiple_of(3) {
             scenario.queues.prioritized = PRIORITIZED.into();
         }
-        let steps = match setup {
-            SimSetup::Single => STEPS,
-            SimSetup::Cluster(_) => {
-                let logged = QUEUES.into_iter().filter(|it| SimScenario::is_durable(*it));
-                scenario.queues.committed.extend(logged);
-                CLUSTER_STEPS
-            }
-        };
+        if setup != SimSetup::Single {
+            let logged = QUEUES.into_iter().filter(|it| SimScenario::is_durable(*it));
+            scenario.queues.committed.extend(logged);
+        }
         scenario.declare_queues()?;
         for _ in 0..steps {
-            if let Err(stop) = scenario.step() {
+            if let Err(stop) = step(&mut scenario) {
                 scenario.handle_failure(stop)?;
             }
         }
@@ -232,7 +243,7 @@ impl SimScenario {
         Ok(scenario)
     }
 
-    fn step(&mut self) -> SimResult {
+    pub fn step(&mut self) -> SimResult {
         self.node.disturb();
         self.act();
         self.node.turn()?;

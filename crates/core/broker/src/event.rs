@@ -489,6 +489,8 @@ pub struct Effects {
     pub loads: Vec<Load>,
     /// Messages of the volatile shard that no queue holds any more.
     pub released: Vec<MessageRef>,
+    /// Acknowledged messages whose records the log need not write. If it omits one, it must write this head.
+    pub omitted: Vec<(MessageRef, MessageHead)>,
     /// Pages of the volatile shard that are no longer used.
     pub freed: Vec<PageSlot>,
     /// The queue of each volatile message that was dropped because of damage.

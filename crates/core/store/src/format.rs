@@ -54,6 +54,8 @@
 //!                                    100  4  CRC of bytes 0..100
 //! ```
 //!
+//! A record that was omitted has the length 0, see `omissions`.
+//!
 //! Kinds: 1 batch, 2 no-op, 3 membership, 4 vote, 5 truncate, 6 install, 7 carry, 8 compacted,
 //! 9 seal, 10 machine-version. This version writes 1, 2, 9 and 10, in a cluster also 3 and 5, and
 //! 8 and 9 in compacted segments; it refuses a log with other kinds. A no-op of shard 127 is a
@@ -79,7 +81,8 @@ pub(crate) const COMPACTED_MAGIC: [u8; 8] = *b"TroikaCd";
 pub(crate) const NODE_MAGIC: [u8; 8] = *b"TroikaNd";
 pub(crate) const SEGMENT_HEADER_BYTES: u64 = 4096;
 pub(crate) const LOG_ENTRY_HEADER_BYTES: usize = 104;
-pub(crate) const HEAD_BYTES: usize = 16;
+/// The head of a record in the log, without its meta.
+pub const HEAD_BYTES: usize = 16;
 pub(crate) const NODE_FILE_BYTES: usize = 40;
 
 pub(crate) fn crc(bytes: &[u8]) -> u32 {

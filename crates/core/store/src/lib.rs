@@ -141,6 +141,7 @@ mod log_queue;
 mod log_thread;
 mod log_writer;
 pub mod member;
+mod omissions;
 mod page_file;
 mod page_writer;
 mod pool;
@@ -189,7 +190,7 @@ pub use examination::{EntryOutline, EntryOutlines, Examination, LogExaminer, Log
 pub use failing_sectors::GIVE_UP_TIME;
 pub use floor::WHOLE_BYTES_DEFAULT;
 pub use folder_disk::FolderDisk;
-pub use format::LogEntryKind;
+pub use format::{HEAD_BYTES, LogEntryKind};
 pub use ids::{
     EntryStamp, LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, RecordSlot,
     SegmentKey, Term, WriteNumber,

@@ -3,6 +3,8 @@
 //! - Awaited entries are taken at once: while one group is synced, the next one gathers.
 //! - Lazy entries wait for the next group. Without one, they are written after [`LAZY_WAIT`], and synced after
 //!   [`LAZY_SYNC_WAIT`]. So acknowledgements alone cause hardly any sync.
+//! - A lazy entry with [records that may be omitted](crate::omissions) gets its whole [`LAZY_WAIT`]: the write of
+//!   older entries ends before it. A sync takes all jobs.
 //! - Under steady traffic, [`SyncPacer`] keeps a distance between syncs: a sync per few messages
 //!   costs CPU time and gains nothing.
 //! - Clients that wait for each confirm are [gathered](crate::gathering) in one group.
@@ -13,9 +15,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::gathering::Gathering;
-use crate::ids::{LogIndex, PageFileSlot, SegmentKey};
+use crate::ids::{LogIndex, PageFileSlot, RecordId, SegmentKey};
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
+use crate::omissions::{Omissions, OmittedRecord};
 use crate::refusals::RETRY_PAUSE;
 use crate::sync_pacer::SyncPacer;
 use crate::truncation::LogTruncation;
@@ -37,6 +40,8 @@ const QUIET_WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) enum LogJob {
     Append(LogEntry),
+    /// Appends the entry without these records.
+    AppendWithout(LogEntry, Vec<OmittedRecord>),
     Truncate(LogTruncation),
     Page(PageFileSlot, Arc<[u8]>),
     /// Gives the space of these ascending slots back to the file system.
@@ -76,6 +81,7 @@ pub(crate) struct LogQueue {
 #[derive(Default)]
 struct PendingLogJobs {
     jobs: Vec<LogJob>,
+    omissions: Omissions,
     /// Messages that clients wait for.
     messages: u32,
     /// The same of the group that is being synced.
@@ -156,6 +162,23 @@ impl LogQueue {
         }
     }
 
+    /// So many records of the last job may be omitted, if that is an entry. Call it once, before the next push.
+    pub fn expect_omissions(&self, records: usize, now: Instant) {
+        let waiting = &mut *self.lock();
+        if let Some(LogJob::Append(entry)) = waiting.jobs.last() {
+            let job = waiting.jobs.len() - 1;
+            waiting.omissions.expect(entry.clone(), job, records, now);
+        }
+    }
+
+    /// Returns the bytes that this spares; `None` if it is too late.
+    pub fn omit(&self, id: RecordId, meta: &[u8]) -> Option<u64> {
+        let mut waiting = self.lock();
+        let spared = waiting.omissions.omit(id, meta)?;
+        waiting.bytes -= spared;
+        Some(spared)
+    }
+
     /// Treats the unsynced lazy jobs like awaited ones.
     pub fn hurry(&self) {
         let mut waiting = self.lock();
@@ -206,14 +229,19 @@ impl LogQueue {
     pub fn take_with_need(&self, now: Instant) -> (Vec<LogJob>, GroupNeed) {
         let mut waiting = self.lock();
         let (due, bytes) = waiting.written.unwrap_or((now + LAZY_SYNC_WAIT, 0));
-        let bytes = bytes + waiting.bytes;
+        // If an open entry has had its time, the consumers do not keep up, and later entries need not wait.
+        let open = waiting.omissions.first_open();
+        let young = open.filter(|(_, appended)| now < *appended + LAZY_WAIT);
+        let end = young.map_or(waiting.jobs.len(), |(job, _)| job);
+        let left_bytes = young.map_or(0, |_| waiting.bytes_from(end));
+        let bytes = bytes + waiting.bytes - left_bytes;
         let is_awaited = waiting.urgent || waiting.messages > 0 || waiting.is_member;
         if is_awaited || now >= due || bytes >= LAZY_BYTES_MAX {
             return (waiting.take(now), GroupNeed::Sync);
         }
-        (waiting.since, waiting.bytes) = (None, 0);
+        (waiting.since, waiting.bytes) = (young.map(|(_, appended)| appended), left_bytes);
         waiting.written = (bytes > 0).then_some((due, bytes));
-        (std::mem::take(&mut waiting.jobs), GroupNeed::Write)
+        (waiting.take_first(end), GroupNeed::Write)
     }
 
     /// Takes all waiting jobs if they are a small group on a fast disk. `room`: free bytes in the
@@ -287,7 +315,9 @@ impl LogQueue {
                 break;
             } else if let Some(since) = waiting.since {
                 // An acknowledgement often follows a sync, whose idle time ends just before its own.
-                if now >= since + LAZY_WAIT / 2 {
+                if now >= since + LAZY_WAIT
+                    || now >= since + LAZY_WAIT / 2 && waiting.omissions.is_empty()
+                {
                     break;
                 }
                 (since + LAZY_WAIT, SleepState::UntilUrgent)
@@ -347,7 +377,24 @@ impl PendingLogJobs {
         self.urgent = false;
         (self.since, self.written) = (None, None);
         self.bytes = 0;
-        std::mem::take(&mut self.jobs)
+        self.take_first(self.jobs.len())
+    }
+
+    fn take_first(&mut self, count: usize) -> Vec<LogJob> {
+        let later = self.jobs.split_off(count);
+        let mut jobs = std::mem::replace(&mut self.jobs, later);
+        self.omissions.taken(&mut jobs);
+        jobs
+    }
+
+    /// The part of `bytes` that belongs to this job and the later ones.
+    fn bytes_from(&self, first: usize) -> u64 {
+        let entry_bytes = |job: &LogJob| match job {
+            LogJob::Append(entry) => entry.disk_bytes(),
+            _ => 0,
+        };
+        let whole: u64 = self.jobs[first..].iter().map(entry_bytes).sum();
+        whole - self.omissions.spared_from(first)
     }
 }
 
@@ -447,6 +494,42 @@ mod tests {
         assert_eq!(queue.take_with_need(start).1, Sync);
         let of_member = LogQueue::new(Duration::ZERO, true);
         assert_eq!(need(&of_member, JobPriority::Lazy, 9, 0), Sync);
+    }
+
+    #[test]
+    fn a_write_ends_before_a_young_entry_whose_record_may_be_omitted() {
+        let (queue, start) = (LogQueue::new(Duration::ZERO, false), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
+        let (shard, slot) = (LogShard::new(1), crate::ids::RecordSlot::new(0));
+        let push = |number, ms| {
+            let mut builder = LogEntryBuilder::new();
+            builder.push_record(&[&[7; 70_000]]).expect("it is small");
+            let entry = builder.finish(LogIndex::new(number), shard, Term(0), LogTime(0));
+            queue.push(LogJob::Append(entry), JobPriority::Lazy);
+            queue.expect_omissions(1, at(ms));
+        };
+        let omit = |number| {
+            let id = RecordId::new(shard, LogIndex::new(number), slot);
+            queue.omit(id, b"gone").is_some()
+        };
+        // Whether each entry has an omission.
+        let take = |ms| {
+            let (jobs, need) = queue.take_with_need(at(ms));
+            let omits = |job: &LogJob| matches!(job, LogJob::AppendWithout(..));
+            (Vec::from_iter(jobs.iter().map(omits)), need)
+        };
+        (1..=5).for_each(|number| push(number, number));
+        assert!(omit(1) && omit(2) && omit(4));
+        assert_eq!(take(11), (vec![true, true], GroupNeed::Write));
+        assert!(!omit(2) && omit(3));
+        assert_eq!(take(13), (vec![true, true], GroupNeed::Write));
+        push(6, 14);
+        assert_eq!(take(15), (vec![false, false], GroupNeed::Sync));
+        assert!(!omit(6));
+        // No confirm waits for an omission.
+        push(7, 20);
+        queue.push(LogJob::Append(entry(8, 9)), JobPriority::Confirms(1));
+        assert_eq!(take(20), (vec![false, false], GroupNeed::Sync));
     }
 
     #[test]

@@ -155,6 +155,15 @@ pub(crate) struct LogGroup {
     checkpoint: Option<Box<CheckpointRequest>>,
 }
 
+impl LogGroup {
+    fn push(&mut self, entry: LogEntry) {
+        self.writes += 1;
+        self.messages += entry.messages() as u32;
+        self.lasts.insert(entry.shard(), entry.stamp());
+        self.entries.push(entry);
+    }
+}
+
 /// The state of the log thread. Jobs may be taken from the queue only while holding it.
 pub(crate) struct LogThread {
     pub log: LogWriter,
@@ -274,12 +283,8 @@ impl LogThread {
         let group = &mut self.group;
         for job in jobs {
             match job {
-                LogJob::Append(entry) => {
-                    group.writes += 1;
-                    group.messages += entry.messages() as u32;
-                    group.lasts.insert(entry.shard(), entry.stamp());
-                    group.entries.push(entry);
-                }
+                LogJob::Append(entry) => group.push(entry),
+                LogJob::AppendWithout(entry, omitted) => group.push(entry.without(omitted)),
                 LogJob::Truncate(truncation) => {
                     group.writes += 1;
                     group.lasts.insert(truncation.shard, truncation.kept);

@@ -15,7 +15,7 @@ mod space;
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use self::checked::CheckedStore;
 pub use self::compaction::CompactionCandidate;
@@ -437,6 +437,22 @@ impl Store {
         self.tail.push(entry.clone());
         self.queue.push(LogJob::Append(entry), priority);
         Ok(())
+    }
+
+    /// So many records of the lazy entry that was just appended may be [omitted](Store::omit).
+    pub fn expect_omissions(&mut self, records: usize) {
+        self.queue.expect_omissions(records, Instant::now());
+    }
+
+    /// Writes this record without bytes, and with another meta. Returns the bytes that this spares. `None`: it is too
+    /// late, because the log thread has the entry, or because a checkpoint may name the record.
+    pub fn omit(&mut self, id: RecordId, meta: &[u8]) -> Option<u64> {
+        if id.index() <= self.state(id.shard()).checkpointed {
+            return None;
+        }
+        let spared = self.queue.omit(id, meta)?;
+        self.bytes_since_checkpoint = self.bytes_since_checkpoint.saturating_sub(spared);
+        Some(spared)
     }
 
     fn trim(&mut self) {

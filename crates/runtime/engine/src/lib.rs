@@ -39,6 +39,7 @@ mod lead;
 mod lookup;
 mod member;
 pub mod offline;
+mod omissions;
 mod open;
 mod pending_jump;
 pub mod progress;
@@ -226,7 +227,11 @@ impl BrokerEngine {
         self.records
             .store
             .append(finished, durability, class)
-            .map_err(EngineError::Append)
+            .map_err(EngineError::Append)?;
+        if let records @ 1.. = self.node.omittable_records(entry.index).count() {
+            self.records.store.expect_omissions(records);
+        }
+        Ok(())
     }
 
     /// Whether [`BrokerEngine::commit`] would probably sync in the calling thread.
@@ -555,8 +560,9 @@ impl Engine for BrokerEngine {
             }
             self.append(entry)?;
         }
-        self.admit_publishers();
         self.node.advance(now, &self.records, &mut self.effects);
+        self.omit_records();
+        self.admit_publishers();
         assert!(
             self.effects.entries.is_empty(),
             "only handling a batch creates log entries"

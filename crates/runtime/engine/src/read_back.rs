@@ -45,13 +45,13 @@ impl BrokerEngine {
     ) -> Result<(), EngineError> {
         let message = message_of(id);
         match record {
-            Ok(record) => {
+            Ok(record) if !record.is_empty() => {
                 self.records.loaded.insert(message, record);
                 self.node.record_loaded(message);
                 Ok(())
             }
-            Err(LoadError::Gone(_)) => {
-                // Settled in the meantime, or a client asked for an id that never existed.
+            Ok(_) | Err(LoadError::Gone(_)) => {
+                // Settled in the meantime, omitted, or a client asked for an id that never existed.
                 if self.may_be_gone(id) {
                     self.node.record_gone(message);
                 }

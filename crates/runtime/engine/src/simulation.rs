@@ -58,6 +58,18 @@ impl BrokerEngine {
         restore::apply(&mut self.node, entry)
     }
 
+    /// Omits all records that only an acknowledgement may let the log omit.
+    pub fn omit_early(&mut self) {
+        for index in self.node.last_synced().0..=self.node.applied().0 {
+            for (message, head) in self.node.omittable_records(broker::id::Index(index)) {
+                let mut head = head.clone();
+                head.summary.is_omitted = true;
+                self.effects.omitted.push((*message, head));
+            }
+        }
+        self.omit_records();
+    }
+
     /// Makes a member advance its node in the next turn.
     pub fn request_step(&mut self) {
         self.member.as_mut().expect("a member").has_work = true;

@@ -38,6 +38,8 @@ impl StoredRecords {
         let id = RecordId::from_number(message.as_u64())?;
         self.store
             .record(id)
+            // An omitted record is empty.
+            .filter(|record| !record.is_empty())
             .or_else(|| self.loaded.get(&message).map(|record| &**record))
     }
 

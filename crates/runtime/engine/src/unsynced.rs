@@ -4,6 +4,8 @@
 //! |---|---|
 //! | what the disk writes in a short time, or a third of the setting | The heaviest publishers to the log are held. |
 //! | the setting | No client is read. If that much is volatile, the broker republishes nothing either. |
+//!
+//! An [omitted](crate::omissions) record takes no time of the disk, but it stays in memory until its entry is synced.
 
 use std::collections::VecDeque;
 
@@ -14,9 +16,10 @@ use crate::BrokerEngine;
 
 /// Log entries that are not known to be synced, or in a member to be committed.
 pub(crate) struct UnsyncedEntries {
-    /// With their size in bytes.
-    entries: VecDeque<(Index, usize)>,
+    /// With their size in bytes, and the part of it that is omitted.
+    entries: VecDeque<(Index, usize, usize)>,
     bytes: usize,
+    omitted_bytes: usize,
     /// See [`BrokerEngine::set_unsynced_limit`].
     bytes_max: usize,
 }
@@ -26,6 +29,7 @@ impl Default for UnsyncedEntries {
         UnsyncedEntries {
             entries: VecDeque::new(),
             bytes: 0,
+            omitted_bytes: 0,
             bytes_max: usize::MAX,
         }
     }
@@ -33,13 +37,20 @@ impl Default for UnsyncedEntries {
 
 impl UnsyncedEntries {
     pub fn push(&mut self, index: Index, bytes: usize) {
-        self.entries.push_back((index, bytes));
+        self.entries.push_back((index, bytes, 0));
         self.bytes += bytes;
+    }
+
+    pub fn omitted(&mut self, index: Index, bytes: usize) {
+        if let Ok(at) = self.entries.binary_search_by_key(&index, |it| it.0) {
+            self.entries[at].2 += bytes;
+            self.omitted_bytes += bytes;
+        }
     }
 
     pub fn clear(&mut self) {
         self.entries.clear();
-        self.bytes = 0;
+        (self.bytes, self.omitted_bytes) = (0, 0);
     }
 }
 
@@ -47,8 +58,9 @@ impl BrokerEngine {
     pub(crate) fn synced(&mut self, index: Index) {
         self.node.synced(index);
         let unsynced = &mut self.unsynced;
-        while let Some((_, bytes)) = unsynced.entries.pop_front_if(|it| it.0 <= index) {
+        while let Some((_, bytes, omitted)) = unsynced.entries.pop_front_if(|it| it.0 <= index) {
             unsynced.bytes -= bytes;
+            unsynced.omitted_bytes -= omitted;
         }
         self.admit_publishers();
     }
@@ -57,9 +69,11 @@ impl BrokerEngine {
     #[inline]
     pub(crate) fn admit_publishers(&mut self) {
         let store = &mut self.records.store;
-        let bytes_max = store.admitted_bytes().min(self.unsynced.bytes_max / 3);
-        self.node.set_unsynced_bytes(self.unsynced.bytes, bytes_max);
-        if self.unsynced.bytes > bytes_max / 2 {
+        let (bytes, omitted) = (self.unsynced.bytes, self.unsynced.omitted_bytes);
+        let (admitted, held_max) = (store.admitted_bytes(), self.unsynced.bytes_max / 3);
+        let bytes_max = admitted.saturating_add(omitted).min(held_max);
+        self.node.set_unsynced_bytes(bytes, bytes_max);
+        if bytes - omitted > admitted / 2 || bytes > held_max / 2 {
             store.sync_soon();
         }
     }
@@ -94,7 +108,7 @@ impl BrokerEngine {
     pub fn is_disk_behind(&self) -> bool {
         let bytes_max = self.unsynced.bytes_max;
         let exempt = || {
-            let logged = self.unsynced.entries.iter().map(|(_, bytes)| *bytes);
+            let logged = self.unsynced.entries.iter().map(|(_, bytes, _)| *bytes);
             let largest = logged.fold(self.records.volatile.large_unwritten_bytes(), usize::max);
             if largest > SharedBytes::LARGE_BYTES.max(bytes_max / 2) {
                 largest

@@ -52,6 +52,8 @@ pub struct IndexSummary {
     pub body_size: u32,
     /// See [`Envelope::is_extended`].
     pub is_extended: bool,
+    /// The log has no record, because the message was acknowledged before it was written.
+    pub is_omitted: bool,
 }
 
 impl IndexSummary {
@@ -78,6 +80,7 @@ impl IndexSummary {
             tag_hash,
             body_size: envelope.body.end - envelope.body.start,
             is_extended: envelope.is_extended(),
+            is_omitted: false,
         }
     }
 

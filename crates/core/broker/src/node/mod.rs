@@ -78,6 +78,7 @@ mod named_partitions;
 mod namespace_sizes;
 mod offline;
 mod offsets;
+mod omittable_records;
 mod owner_passes;
 mod owner_sizes;
 mod page_cache;
@@ -406,6 +407,7 @@ impl Node {
         let shard = &mut self.shards[ShardId::LOG];
         shard.synced = shard.synced.max(index);
         shard.unsynced.synced(index);
+        shard.omittable.synced(index);
         self.paced.unsynced.synced(index);
     }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::entry_size::FactsSize;
 use super::incoming_keys::IncomingKeys;
 use super::named_partitions::NamedDecisions;
+use super::omittable_records::OmittableRecords;
 use super::spill::SpillProgress;
 use super::unsynced_records::{EntryOrigin, UnsyncedRecords};
 use crate::bytes::{ByteReader, Undecodable};
@@ -33,6 +34,7 @@ pub struct Shard {
     /// All log entries up to this one are durable.
     pub synced: Index,
     pub unsynced: UnsyncedRecords,
+    pub(super) omittable: OmittableRecords,
     /// By the last entry that was applied, until the node has counted it.
     pub(super) forgotten: Vec<ForgottenEntry>,
     /// The shard belongs to a member of a cluster: see [`commits`](super::commits).
@@ -141,6 +143,7 @@ impl Shard {
             dispatch: Dispatch::new(id),
             synced: Index(0),
             unsynced: UnsyncedRecords::default(),
+            omittable: OmittableRecords::default(),
             forgotten: Vec::new(),
             awaits_commits: false,
             logs_volatile: false,
@@ -321,6 +324,9 @@ impl Shard {
             let mut encoded = Vec::new();
             if self.has_log() {
                 self.unsynced.add(index, origin, batch.records.len());
+                if !must_sync && !self.awaits_commits {
+                    self.omittable.add(index, &heads, &facts, &self.state);
+                }
                 if let Some(draft) = facts_size.encode(&mut facts, self.logs_volatile, &mut encoded)
                 {
                     let done = std::mem::take(&mut done);
@@ -437,6 +443,10 @@ impl Shard {
         } = pending;
         if let Some(index) = index {
             let released = self.released_by(index, &heads, &facts);
+            if !self.omittable.is_empty() {
+                self.omittable
+                    .acknowledge(&facts, &self.state, &mut effects.omitted);
+            }
             let applied = self.state.apply(index, time, &heads, &facts);
             units = applied.cost(heads.len());
             // The messages of an undecided transaction are not stored yet.

@@ -199,6 +199,11 @@ impl ShardState {
                     if queue.store(id, (index, slot), head, time) {
                         self.expiring.insert(id);
                     }
+                    // The entry with its acknowledgement may be lost.
+                    if summary.is_omitted {
+                        let end = queue.next_position(queue.band_of(head));
+                        queue.settle(Position(end.0 - 1)..end, &mut self.freed);
+                    }
                     if queue.is_stream() {
                         self.store_times.stored(self.applied, time);
                     }

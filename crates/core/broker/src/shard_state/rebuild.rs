@@ -88,6 +88,8 @@ struct DamagedOwner {
     intact: BTreeMap<EntrySlotKey, Position>,
     /// All messages found in the log, including those on undamaged pages.
     found: BTreeMap<EntrySlotKey, FoundEntry>,
+    /// Those of them whose records the log has omitted. They are settled.
+    omitted: BTreeSet<EntrySlotKey>,
     /// Delayed messages that may have been moved here from a coarser bucket. Each stays here until
     /// the fact that moved it is found.
     possible: BTreeMap<EntrySlotKey, (IndexEntry, Millis)>,
@@ -388,6 +390,9 @@ impl ShardState {
                             && let Some(owned) = owners.get_mut(&owner)
                         {
                             let entry = queue.entry_for((index, *slot), head, time);
+                            owned
+                                .omitted
+                                .extend(summary.is_omitted.then(|| entry.place()));
                             for entry in entry.of_each_message() {
                                 owned.note(placement, entry, time);
                             }

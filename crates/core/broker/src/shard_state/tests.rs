@@ -29,6 +29,7 @@ fn apply(state: &mut ShardState, messages: usize, facts: &[Fact]) {
             tag_hash: 0,
             body_size: 0,
             is_extended: false,
+            is_omitted: false,
         },
         destinations: Destinations::One(Destination::Queue(JOBS)),
     };

@@ -140,6 +140,7 @@ pub fn head(destination: Destination) -> MessageHead {
             tag_hash: 7,
             body_size: 20,
             is_extended: false,
+            is_omitted: false,
         },
         destinations: Destinations::One(destination),
     }

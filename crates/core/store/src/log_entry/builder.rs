@@ -8,8 +8,9 @@ use super::{
     RecordSpan,
 };
 use crate::format::{HEAD_BYTES, LogEntryKind, crc};
-use crate::ids::{LogIndex, LogShard, LogTime, RecordSlot, Term};
+use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, RecordSlot, Term};
 use crate::late_records::{LateRecords, RecordFiller};
+use crate::omissions::OmittedRecord;
 
 /// From this size on, a builder reports that it is full, so that entries stay reasonable units of
 /// work.
@@ -62,6 +63,32 @@ pub struct LogEntryBuilder {
     fact_count: u32,
     has_keys: bool,
     filler: Option<RecordFiller>,
+}
+
+impl LogEntry {
+    /// A copy in which these records are empty, and have other metas.
+    pub(crate) fn without(&self, mut omitted: Vec<OmittedRecord>) -> LogEntry {
+        omitted.sort_unstable_by_key(|(slot, _)| slot.number());
+        let mut builder = LogEntryBuilder {
+            facts: self.0.facts.clone(),
+            fact_count: self.0.fact_count,
+            has_keys: self.0.has_keys,
+            ..LogEntryBuilder::default()
+        };
+        for head in self.heads() {
+            let found = omitted.binary_search_by_key(&head.slot.number(), |it| it.0.number());
+            let (record, meta) = match found {
+                Ok(at) => (&[][..], &omitted[at].1[..]),
+                Err(_) => (self.record(head.slot).expect("it has a head"), head.meta),
+            };
+            let pushed = builder.push_record(&[record]);
+            let pushed = pushed.and_then(|slot| builder.set_meta(slot, meta));
+            pushed.expect("the copy is smaller");
+            builder.set_flags(head.slot, head.flags);
+        }
+        let EntryStamp { index, term, time } = self.stamp();
+        builder.finish_as(self.kind(), index, self.shard(), term, time)
+    }
 }
 
 impl LogEntryBuilder {

@@ -7,6 +7,7 @@ mod harm;
 mod history;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use broker::id::NamespaceId;
@@ -166,9 +167,23 @@ fn check_repair(history: &History, harm: &Harm) -> u64 {
 
 #[test]
 fn damage_to_any_one_file_costs_only_what_it_hits() {
+    damage_each_file(support::tiered_seeds(0..16), History::draw);
+}
+
+#[test]
+fn damage_beside_omitted_records_costs_only_what_it_hits() {
+    damage_each_file(support::tiered_seeds(0..8), |seed| {
+        let history = History::with_omissions(seed);
+        // The 480 transient messages have 2 MB.
+        assert!(history.log_bytes < 1 << 20, "{}", history.log_bytes);
+        history
+    });
+}
+
+fn damage_each_file(seeds: Range<u64>, draw: fn(u64) -> History) {
     let (mut refusals, mut starts, mut losses) = (0, 0, 0);
-    for seed in support::tiered_seeds(0..16) {
-        let (history, mut rng) = (History::draw(seed), Rng(seed));
+    for seed in seeds {
+        let (history, mut rng) = (draw(seed), Rng(seed));
         let intact = history.disk.crash(CrashLoss::Nothing);
         let served = Served::by(SimNode::start(&intact, history.end).unwrap(), &intact);
         served.check(&history, &BTreeSet::new());

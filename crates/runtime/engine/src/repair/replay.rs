@@ -11,11 +11,10 @@ use cluster::{Membership, ReplicaError};
 use store::{EntryStamp, LogEntryBuilder, LogEntryKind, Salvage, SalvageProgress, SalvagedEntry};
 
 use super::{facts_of, metas_of, place_of};
+use crate::omissions::MESSAGE_BYTES_MIN;
 use crate::restore::{RestoredNode, spill};
 use crate::{EngineError, SHARD, node_config};
 
-/// The head, the meta and the envelope of any message take at least this much.
-const MESSAGE_BYTES_MIN: u64 = 32;
 const ENTRY_HEADER_BYTES: u64 = 104;
 
 /// The entries of the replay that are lost, in whole or in part.

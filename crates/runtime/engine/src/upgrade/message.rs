@@ -163,6 +163,7 @@ pub(super) fn head(
         priority: record.priority,
         body_size: record.body_bytes,
         is_extended: false,
+        is_omitted: false,
     };
     let destinations = (0..reader.count()?).map(|_| destination(reader, ids));
     Ok(MessageHead {

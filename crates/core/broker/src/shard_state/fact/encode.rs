@@ -501,7 +501,7 @@ pub(in crate::shard_state) fn partition(
 impl MessageHead {
     /// Encodes everything except the size, which the log entry itself stores:
     /// `version 1 | index flags | fields | [priority] | [expires] | [tag hash] | [body size]
-    /// | destinations… | [keys…]`.
+    /// | destinations… | [keys…] | [size]`. Only the head of an omitted record has the size.
     pub fn encode_meta(&self, out: &mut Vec<u8>) {
         let IndexSummary {
             flags,
@@ -510,6 +510,7 @@ impl MessageHead {
             tag_hash,
             body_size,
             is_extended,
+            is_omitted,
         } = self.summary;
         let mut fields = 0;
         for (bit, set) in [
@@ -519,6 +520,7 @@ impl MessageHead {
             (BODY_SIZE, body_size != 0),
             (KEYS, !self.destinations.keys().is_empty()),
             (EXTENDED, is_extended),
+            (OMITTED, is_omitted),
         ] {
             fields |= if set { bit } else { 0 };
         }
@@ -558,6 +560,9 @@ impl MessageHead {
             out.put_number(keys.len() as u64);
             keys.iter().for_each(|key| key.encode(out));
         }
+        if is_omitted {
+            out.put_number(u64::from(self.size));
+        }
     }
 
     pub fn decode_meta(size: u32, meta: &[u8]) -> Result<MessageHead, Undecodable> {
@@ -578,7 +583,11 @@ impl MessageHead {
             false => destinations,
         };
         Ok(MessageHead {
-            size,
+            size: if summary.is_omitted {
+                reader.u32()?
+            } else {
+                size
+            },
             summary,
             destinations,
         })
@@ -603,7 +612,9 @@ const TAG_HASH: u8 = 4;
 const BODY_SIZE: u8 = 8;
 const KEYS: u8 = 16;
 const EXTENDED: u8 = 32;
-const ALL_FIELDS: u8 = 63;
+/// Releases up to 0.6 refuse a head with this field.
+const OMITTED: u8 = 64;
+const ALL_FIELDS: u8 = 127;
 
 /// Also returns whether the head has keys.
 fn summary(reader: &mut ByteReader<'_>) -> Result<(IndexSummary, bool), Undecodable> {
@@ -631,6 +642,7 @@ fn summary(reader: &mut ByteReader<'_>) -> Result<(IndexSummary, bool), Undecoda
         tag_hash: if has(TAG_HASH) { reader.u32()? } else { 0 },
         body_size: if has(BODY_SIZE) { reader.u32()? } else { 0 },
         is_extended: has(EXTENDED),
+        is_omitted: has(OMITTED),
     };
     Ok((summary, has(KEYS)))
 }

@@ -358,6 +358,7 @@ fn a_message_head_round_trips() {
             tag_hash: u32::MAX,
             body_size: u32::MAX,
             is_extended: false,
+            is_omitted: false,
         };
         let head = MessageHead {
             size: 12,
@@ -395,6 +396,7 @@ fn the_bytes_of_heads_stay_the_same() {
         tag_hash: 7,
         body_size: 1,
         is_extended: false,
+        is_omitted: false,
     };
     let partition = PartitionId {
         address: AddressId(9),
@@ -410,6 +412,14 @@ fn the_bytes_of_heads_stay_the_same() {
             plain,
             Destinations::One(Destination::Queue(QueueId(1))),
             "01 01 00 01 0101",
+        ),
+        (
+            IndexSummary {
+                is_omitted: true,
+                ..plain
+            },
+            Destinations::One(Destination::Queue(QueueId(1))),
+            "01 01 40 01 0101 01",
         ),
         (full, all, "01 03 0f 00 ac02 07 01 03 0209808004 0305 0102"),
         (

@@ -390,6 +390,7 @@ impl<'a> PageReconstruction<'a> {
                 owned.found.remove(key);
                 owned.possible.remove(key);
             }
+            found.retain(|key, _| !owned.omitted.contains(key));
             let mut found: Vec<FoundEntry> = found.into_values().collect();
             found.sort_unstable_by_key(FoundEntry::order);
             redelivered += found.len() as u64;

@@ -29,6 +29,8 @@ const SESSION: SessionId = SessionId(1);
 const START: Millis = Millis(1_800_000_000_000);
 const SEGMENT_BYTES: u64 = 64 << 10;
 const ROUNDS: u64 = 160;
+/// A message of this size is transient.
+const TRANSIENT_BYTES: usize = 4200;
 /// No delay is longer.
 const DELAY_MS_MAX: u64 = 600_000;
 pub const TOPIC: &str = "topic";
@@ -189,7 +191,7 @@ impl SimNode {
         let body = format!("{:.<bytes$}", marker(number));
         let mut envelope =
             Envelope::new(StoredLanguage::Amqp.id(), "", DELAYED, self.event_loop.now);
-        envelope.persistent = true;
+        envelope.persistent = bytes != TRANSIENT_BYTES;
         envelope.priority = Some(priority);
         envelope.body = 2..2 + body.len() as u32;
         let publish = PublishCommand {
@@ -315,6 +317,8 @@ pub struct History {
     pub end: Millis,
     pub expected: Contents,
     pub was_stopped: bool,
+    /// All that the log has written.
+    pub log_bytes: u64,
 }
 
 struct Clients {
@@ -330,6 +334,15 @@ struct Clients {
 impl History {
     /// Some seeds have no checkpoint, some compact the log, and some end with an orderly stop.
     pub fn draw(seed: u64) -> History {
+        History::draw_with(seed, |_| {})
+    }
+
+    /// The same, with records that the log has omitted.
+    pub fn with_omissions(seed: u64) -> History {
+        History::draw_with(seed, Clients::pass_transients)
+    }
+
+    fn draw_with(seed: u64, before_round: fn(&mut Clients)) -> History {
         let (has_checkpoints, was_stopped) = (seed % 4 != 3, seed % 4 == 1);
         let disk = SimDisk::new();
         let mut clients = Clients {
@@ -343,6 +356,7 @@ impl History {
         clients.declare();
         for round in 0..ROUNDS {
             clients.change_topology(round);
+            before_round(&mut clients);
             clients.round(has_checkpoints);
             let (engine, now) = (
                 &mut clients.node.event_loop.engine,
@@ -360,6 +374,7 @@ impl History {
         } = clients;
         let end = node.event_loop.now;
         node.event_loop.engine.records.store.idle();
+        let log_bytes = node.event_loop.engine.log_end();
         if was_stopped {
             node.stop();
         }
@@ -368,6 +383,7 @@ impl History {
             end,
             expected,
             was_stopped,
+            log_bytes,
         }
     }
 
@@ -392,6 +408,7 @@ impl History {
             end: START,
             expected: [("work".into(), (1..=messages + 1).collect())].into(),
             was_stopped: false,
+            log_bytes: node.event_loop.engine.log_end(),
         }
     }
 }
@@ -509,6 +526,33 @@ impl Clients {
         }
         let bytes = 8 + self.rng.below(bytes) as usize;
         self.node.publish(number, bytes, priority, &to);
+    }
+
+    /// Acknowledges large transient messages before the disk works. A few stay, in the same log entry.
+    fn pass_transients(&mut self) {
+        let (queue, mut done) = (self.node.queue("backlog").unwrap(), Vec::new());
+        for _ in 0..3 {
+            self.next_number += 1;
+            let next = self.next_positions.entry(("backlog", 0)).or_default();
+            if self.rng.below(30) == 0 {
+                let expected = self.expected.entry("backlog".into()).or_default();
+                expected.push(self.next_number);
+            } else {
+                done.push(Position(*next));
+            }
+            *next += 1;
+            let to = [Destination::Queue(queue)];
+            self.node.publish(self.next_number, TRANSIENT_BYTES, 0, &to);
+        }
+        let event_loop = &mut self.node.event_loop;
+        event_loop.turn(|_| Alarms::NONE).unwrap();
+        let settle = Command::Settle {
+            queue,
+            positions: Positions::Many(done),
+            outcome: DeliveryOutcome::Accept,
+        };
+        event_loop.commands.push(SESSION, settle);
+        event_loop.turn(|_| Alarms::NONE).unwrap();
     }
 
     /// Mostly in order. Some messages stay for long, and keep their segments.
