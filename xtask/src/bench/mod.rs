@@ -48,6 +48,7 @@ mod teams;
 mod traces;
 mod training;
 mod warmup;
+mod widths;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -61,7 +62,7 @@ pub const USAGE: &str =
     "       cargo xtask bench [amqp] [openwire] [rocketmq] [mqtt] [stream] [memory] [scale] [traces] [latency]
                          [cloud] [replication] [failover] [machines] [machines-clusters] [machines-quorum]
                          [backup] [instructions] [proxy] [lite-topics] [space] [bystander] [elections]
-                         [migration] [teams] [peer --address IP:PORT --pid N]
+                         [migration] [teams] [widths] [peer --address IP:PORT --pid N]
                          [--seconds N] [--warmup N] [--jvm-warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
                          [--warmup-max N] [--starts N] [--troika FILE] [--baseline FILE] [--packaged FILE] [--scale X]";
 
@@ -73,6 +74,7 @@ pub const HELP: &str =
         Only by name: backup, which needs 16 GB of disk; and, only printed, peer (beside a running AMQP broker),
         instructions, proxy, space, lite-topics (the memory of 100,000 idle ones, beside RocketMQ),
         migration (a backlog of RabbitMQ, beside its own shovel), teams (two teams beside one that floods),
+        widths (the CPU time of many features; --only takes the names of rows, with commas),
         bystander (a small client beside a big one) and elections (the same loads on three nodes)
         --scale X    for these two: 1 is a million messages, 50,000 queues and 10,000 clients (1)
         --address A  where the peer takes the user guest, and --pid N its process on this machine
@@ -86,7 +88,7 @@ pub const HELP: &str =
         --quick      5 s, 1 round, not steady: shows that it works; prints, leaves the documents alone
         --long       memory with 10 million messages, too
         --troika F   an existing release build instead of a new one
-        --baseline F for scale and cloud: also this earlier build
+        --baseline F for scale, cloud and widths: also this earlier build
         --packaged F for amqp, openwire and rocketmq: also this binary of `cargo xtask dist`";
 
 /// What is to be measured.
@@ -133,13 +135,15 @@ pub enum BenchSubject {
     Migration,
     /// What two teams notice of a third that floods.
     Teams,
+    /// Many features at two sizes, with I/O threads and at a follower.
+    Widths,
     Instructions,
     /// Any running AMQP broker.
     Peer,
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 25] = [
+    const ALL: [BenchSubject; 26] = [
         BenchSubject::Amqp,
         BenchSubject::Mqtt,
         BenchSubject::Stream,
@@ -163,6 +167,7 @@ impl BenchSubject {
         BenchSubject::Elections,
         BenchSubject::Migration,
         BenchSubject::Teams,
+        BenchSubject::Widths,
         BenchSubject::Instructions,
         BenchSubject::Peer,
     ];
@@ -174,6 +179,7 @@ impl BenchSubject {
             BenchSubject::Instructions
                 | BenchSubject::Migration
                 | BenchSubject::Teams
+                | BenchSubject::Widths
                 | BenchSubject::Peer
                 | BenchSubject::LiteTopics
                 | BenchSubject::Proxy
@@ -209,6 +215,7 @@ impl BenchSubject {
             BenchSubject::Instructions => "instructions",
             BenchSubject::Migration => "migration",
             BenchSubject::Teams => "teams",
+            BenchSubject::Widths => "widths",
             BenchSubject::Peer => "peer",
         }
     }
@@ -233,7 +240,7 @@ pub struct BenchPlan {
     /// The factor for the amounts in the bystander's scenes.
     pub scale: Option<f64>,
     pub troika: Option<PathBuf>,
-    /// The earlier build that [`BenchSubject::Scale`] and [`BenchSubject::Cloud`] compare with.
+    /// The earlier build to compare with.
     pub baseline: Option<PathBuf>,
     /// A second build, for the manual's tables.
     pub packaged: Option<PathBuf>,
@@ -368,9 +375,16 @@ impl BenchPlan {
                 return Err(format!("{flag} is not for these subjects\n{USAGE}"));
             }
         }
-        let has_baseline = |it: &_| matches!(it, BenchSubject::Scale | BenchSubject::Cloud);
+        let has_baseline = |it: &_| {
+            matches!(
+                it,
+                BenchSubject::Scale | BenchSubject::Cloud | BenchSubject::Widths
+            )
+        };
         if plan.baseline.is_some() && !plan.subjects.iter().any(has_baseline) {
-            return Err(format!("--baseline is only for scale and cloud\n{USAGE}"));
+            return Err(format!(
+                "--baseline is only for scale, cloud and widths\n{USAGE}"
+            ));
         }
         let is_in_manual = |subject: &BenchSubject| report::is_in_manual(subject.name());
         if plan.packaged.is_some() && !plan.subjects.iter().any(is_in_manual) {
@@ -415,6 +429,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         BenchSubject::Space,
         BenchSubject::Backup,
         BenchSubject::Teams,
+        BenchSubject::Widths,
     ];
     if in_namespaces.iter().any(|it| plan.subjects.contains(it)) || plan.has_scenes() {
         // It may start this program again, so it precedes all measurements.
@@ -450,6 +465,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Proxy => proxy::run(&plan, &troika_binary(plan.troika.as_deref())?)?,
             BenchSubject::Migration => migration::run(&plan)?,
             BenchSubject::Teams => teams::run(&plan)?,
+            BenchSubject::Widths => widths::run(&plan)?,
             BenchSubject::Peer => peer::run(&plan)?,
         }
     }

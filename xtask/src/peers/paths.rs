@@ -31,6 +31,10 @@ pub fn java() -> PathBuf {
     crate::root().join("xtask/java")
 }
 
+pub fn script(name: &str) -> PathBuf {
+    crate::root().join("xtask/python").join(name)
+}
+
 pub fn docs() -> PathBuf {
     crate::root().join("docs")
 }

@@ -1,5 +1,5 @@
-//! Everyday AMQP loads on a simulated cloud volume, beside RabbitMQ's classic and quorum queues. `volume.py` is the
-//! volume, and `shapes.py` has the loads.
+//! Everyday AMQP loads on a simulated cloud volume, beside RabbitMQ's classic and quorum queues. In `xtask/python`,
+//! `volume.py` is the volume, and `shapes.py` has the loads.
 //!
 //! Caveat: it needs root, `/dev/fuse`, a loop device and 3 GB of memory.
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::report::{self, shown};
 use super::{BenchPlan, BenchSubject};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
-use crate::peers::install;
+use crate::peers::{install, paths};
 
 /// Milliseconds for each request, requests a second, and MB a second.
 const VOLUME: &str = "1,3000,125";
@@ -88,9 +88,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
 
 fn script(name: &str) -> Command {
     let mut command = Command::new("python3");
-    command
-        .arg("-B")
-        .arg(crate::root().join("xtask/src/bench/cloud").join(name));
+    command.arg("-B").arg(paths::script(name));
     command
 }
 

@@ -2,8 +2,10 @@
 
 import socket
 import struct
+from collections.abc import Mapping
 
 FRAME_BYTES = 131072
+Fields = Mapping[str, str | int]
 
 
 def short(text: str) -> bytes:
@@ -22,10 +24,30 @@ def method(group: int, number: int, arguments: bytes = b"", channel: int = 1) ->
     return frame(1, channel, struct.pack(">HH", group, number) + arguments)
 
 
-def message(queue: str, size: int = 1024, persistent: bool = True) -> bytes:
-    head = frame(2, 1, struct.pack(">HHQHB", 60, 0, size, 0x1000, 1 + persistent))
+def table(fields: Fields) -> bytes:
+    def value(it: str | int) -> bytes:
+        return b"l" + struct.pack(">q", it) if isinstance(it, int) else b"S" + long(it.encode())
+
+    return long(b"".join(short(key) + value(it) for key, it in fields.items()))
+
+
+def message(
+    key: str, size: int = 1024, persistent: bool = True, exchange: str = "", headers: Fields | None = None,
+    priority: int | None = None,
+) -> bytes:
+    present = {
+        0x2000: table(headers) if headers else b"",
+        0x1000: bytes([1 + persistent]),
+        0x800: b"" if priority is None else bytes([priority]),
+    }
+    flags = sum(flag for flag, value in present.items() if value)
+    head = frame(2, 1, struct.pack(">HHQH", 60, 0, size, flags) + b"".join(present.values()))
     parts = (frame(3, 1, bytes(min(size - at, FRAME_BYTES - 8))) for at in range(0, size, FRAME_BYTES - 8))
-    return method(60, 40, bytes(3) + short(queue) + b"\0") + head + b"".join(parts)
+    return method(60, 40, bytes(2) + short(exchange) + short(key) + b"\0") + head + b"".join(parts)
+
+
+def ack(tag: bytes) -> bytes:
+    return method(60, 80, tag + b"\0")
 
 
 class Client:
@@ -51,13 +73,13 @@ class Client:
             raise ConnectionError(payload)
         return self.read() if kind == 8 else payload
 
-    def call(self, group: int, number: int, arguments: bytes, channel: int = 1) -> None:
+    def call(self, group: int, number: int, arguments: bytes, channel: int = 1) -> bytes:
         self.send(method(group, number, arguments, channel))
-        self.read()
+        return self.read()
 
     def declare(self, queue: str) -> str:
         """The queue is durable."""
-        arguments = long(short("x-queue-type") + b"S" + long(self.queue_type.encode()))
+        arguments = table({"x-queue-type": self.queue_type})
         self.call(50, 10, bytes(2) + short(queue) + b"\2" + arguments)
         return queue
 
@@ -77,11 +99,18 @@ class Client:
         self.call(60, 10, struct.pack(">IHB", 0, prefetch, 0))
         self.call(60, 20, bytes(2) + short(queue) + short("c") + bytes(5))
 
+    def body(self) -> None:
+        size = struct.unpack_from(">Q", self.read(), 4)[0]
+        while size:
+            size -= len(self.read())
+
+    def delivery(self) -> bytes:
+        """Receives a message, and returns its tag."""
+        deliver = self.read()
+        self.body()
+        return deliver[5 + deliver[4]:][:8]
+
     def take(self, count: int) -> None:
         """Receives and acknowledges messages."""
         for _ in range(count):
-            tag = self.read()[6:14]
-            size = struct.unpack_from(">Q", self.read(), 4)[0]
-            while size:
-                size -= len(self.read())
-            self.send(method(60, 80, tag + b"\0"))
+            self.send(ack(self.delivery()))
