@@ -2,6 +2,7 @@
 <script lang="ts">
   import { onMount } from 'svelte';
 
+  import { Action } from './lib/action.svelte';
   import { RequestError } from './lib/api';
   import { NAVIGATION } from './lib/navigation';
   import { notices } from './lib/notices.svelte';
@@ -39,6 +40,7 @@
   let isSearching = $state(false);
   let isMenuOpen = $state(false);
   let failure = $state.raw<RequestError | undefined>();
+  const leaving = new Action();
 
   onMount(async () => {
     try {
@@ -108,12 +110,13 @@
       </nav>
       <footer>
         <span class="user"><Icon name="user" /> <span class="name">{session.user.name}</span></span>
-        <button class="quiet" onclick={logOut}>{t('logout')}</button>
+        <button class="quiet" onclick={() => leaving.run(logOut)}>{t('logout')}</button>
         <Preferences />
       </footer>
     </aside>
     <main id="content" tabindex="-1">
       <Staleness />
+      <Failure error={leaving.error} />
       {#key route.path.join('\n')}
         {#if page}
           {const { load, props } = page}

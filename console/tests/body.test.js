@@ -20,3 +20,11 @@ test('a body that is cut is readable, and its text stays exact', () => {
   assert.equal(shownAs(bytes, likelyForm(bytes)), '{"city": "上海\\u6d');
   assert.equal(shownAs(bytes, 'text'), text);
 });
+
+test('indented JSON keeps its digits, its order and repeated keys', () => {
+  const shown = (text) => shownAs(new TextEncoder().encode(text), 'json');
+  const exact = '{"b":12345678.123456789012,"2":19.90,"1":[1E5,-0],"b":{}}';
+  assert.equal(shown(exact).replace(/\s/g, ''), exact);
+  const usual = { a: [1, { b: ' {"x": [1, 2]} \\' }, [], {}], c: null };
+  assert.equal(shown(JSON.stringify(usual, null, '\t')), JSON.stringify(usual, null, 2));
+});

@@ -25,7 +25,8 @@ const SOURCES = {
   'admin/control/src/bridges': 'change check peer_tests',
   'admin/control/src/diagnosis': 'jobs name_servers queues#volatile_targets queues#senders restores tables',
   'admin/control/src/messages': `browse dead_letter_path described_message explain explained_queue history
-    network_notes queue_writing replays resend scheduled selection show source tail topic_range transfer transferred`,
+    network_notes queue_writing replays resend scheduled selection send show source tail topic_range transfer
+    transferred`,
   'admin/control/src/mqtt': 'mod retained sessions',
   'admin/control/src/rabbitmq': 'arguments limits parameters policy policy_keys users without_effect',
   'admin/control/src/rabbitmq/definitions': 'authorization#check declared ignored import plan rocketmq',

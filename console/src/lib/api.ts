@@ -46,6 +46,18 @@ export function changesWaitFor(session: Promise<unknown>): void {
   tokenKnown = session.catch(() => {});
 }
 
+/** The server did not end the session. */
+export const STILL_LOGGED_IN = 'still_logged_in';
+
+/** The server has cut a body that was asked for whole. */
+export const BODY_CUT = 'body_cut';
+
+/** A browser removes `.` and `..` from a path, also if they are encoded. The request would meet another object. */
+export const DOTS_AS_NAME = 'dots_as_name';
+
+/** A header takes one byte for each character, and the server reads these as UTF-8. */
+export const utf8 = (text: string): string => String.fromCharCode(...new TextEncoder().encode(text));
+
 /** Encodes the parts of a path. */
 export function path(...parts: string[]): string {
   return parts.map((part) => `/${encodeURIComponent(part)}`).join('');
@@ -64,6 +76,7 @@ export async function request<T>(
   body?: unknown,
   { signal, headers, onWarnings }: RequestOptions = {},
 ): Promise<T> {
+  if (/^[^?]*\/\.\.?(\/|\?|$)/.test(url)) throw new RequestError(400, DOTS_AS_NAME, '');
   const isRead = method === 'GET';
   if (!isRead) await tokenKnown;
   const silence = new RequestError(0, isRead ? UNREACHABLE : RESULT_UNKNOWN, '');

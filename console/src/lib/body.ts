@@ -1,7 +1,5 @@
 // Bodies of messages: unknown bytes, shown as what they seem to be.
 
-import { parseExactly } from './json';
-
 export type BodyForm = 'text' | 'json' | 'xml' | 'hex' | 'base64';
 
 const BODY_FORMS: readonly BodyForm[] = ['text', 'json', 'xml', 'hex', 'base64'];
@@ -17,9 +15,9 @@ export function bytesOf(payload: string, encoding: string): Uint8Array {
   return Uint8Array.from(atob(payload), (letter) => letter.charCodeAt(0));
 }
 
-function textOf(bytes: Uint8Array): string | undefined {
+export function textOf(bytes: Uint8Array): string | undefined {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
     return undefined;
   }
@@ -37,10 +35,30 @@ export function readable(text: string): string {
   });
 }
 
+/** A string, an empty object or list, a sign of the structure, or white space. */
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
+const INDENT_MAX = 32;
+
+/** Changes only white space, so that digits, the order of keys and repeated keys stay. */
+function indented(json: string): string {
+  let depth = 0;
+  const newLine = () => `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`;
+  return json.replace(JSON_TOKEN, (token) => {
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') {
+      depth--;
+      return newLine() + token;
+    }
+    if (token === ':') return ': ';
+    return /^[{[,]$/.test(token) ? token + newLine() : token.trim();
+  });
+}
+
 function json(text: string | undefined): string | undefined {
   if (!text || !/^\s*[[{"]/.test(text)) return undefined;
   try {
-    return JSON.stringify(parseExactly(text), null, 2);
+    JSON.parse(text);
+    return readable(indented(text));
   } catch {
     // It may be cut.
     const shown = readable(text);
@@ -58,10 +76,10 @@ function xml(text: string | undefined): string | undefined {
   return lines
     .map((line) => {
       if (line.startsWith('</')) depth--;
-      const indented = '  '.repeat(Math.max(depth, 0)) + line;
+      const shifted = '  '.repeat(Math.max(depth, 0)) + line;
       const isOpening = /^<[^/!?]/.test(line) && !/\/>$|<\/[^>]*>$/.test(line);
       if (isOpening) depth++;
-      return indented;
+      return shifted;
     })
     .join('\n');
 }

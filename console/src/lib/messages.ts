@@ -1,17 +1,19 @@
 // Stored messages: looking at them, and what can be done with them. Looking changes nothing.
 
 import type {
+  CountedMessages,
   DeadLetterReason as Reason,
   DeadLetterRow as DeadLetterCount,
   Explanation,
   FoundMessages as SearchResult,
   MessageRow,
   RocketmqFields,
+  SentMessage,
   StayingMessages as Staying,
   TransferOutcome as Transferred,
 } from './answers';
-import { get, path, request, RequestError } from './api';
-import { PREVIEW_BYTES_MAX } from './body';
+import { BODY_CUT, get, path, request, RequestError } from './api';
+import { bytesOf, PREVIEW_BYTES_MAX } from './body';
 import { exactTime } from './format';
 import type { Arguments } from './objects';
 import { t } from './words.svelte';
@@ -33,6 +35,10 @@ export interface Selection {
   dead_lettered_in?: string | undefined;
   since_ms?: number | undefined;
   until_ms?: number | undefined;
+  /** The ids of rows. */
+  rows?: string[];
+  /** From a count. It leaves out the messages that have arrived since. */
+  as_of?: string;
 }
 
 /** A queue with messages, and which of them are meant. */
@@ -40,6 +46,13 @@ export interface Source {
   vhost: string;
   queue: string;
   selection: Selection;
+}
+
+/** What the user wants to do with messages. A purge is the deletion of all. */
+export interface TransferOrder extends Source {
+  verb: 'move' | 'retry' | 'delete' | 'purge';
+  /** The user must type it. */
+  name?: string;
 }
 
 /** A message that was not sent yet. */
@@ -104,8 +117,40 @@ export function listScheduled(
   return get(`/troika/scheduled?${query({}, { body_bytes: PREVIEW_BYTES_MAX, ...wanted })}`, signal);
 }
 
-export const cancelScheduled = (id: string): Promise<unknown> =>
-  request('POST', '/troika/scheduled/cancel', { id });
+export const cancelScheduled = ({ id, vhost }: StoredMessage): Promise<unknown> =>
+  request('POST', '/troika/scheduled/cancel', { id, vhost });
+
+/** All bytes of a body that a list has cut. `url` is for a message that has an address of its own. */
+export async function wholeBody(
+  message: StoredMessage,
+  vhost: string,
+  queue = '',
+  url?: string,
+): Promise<Uint8Array> {
+  const { id, payload_bytes: body_bytes } = message;
+  const one = (selection: Selection) => query(selection, { limit: 1, body_bytes });
+  const find = async (): Promise<MessageRow | undefined> => {
+    if (url) return get(`${url}?body_bytes=${body_bytes}`);
+    if (message.state === 'delayed')
+      return (await get<SearchResult>(`/troika/scheduled?${one({ id })}`)).messages[0];
+    const place = path(vhost, queue);
+    if (message.settlement)
+      return (await get<SearchResult>(`/troika/history${place}/messages?${one({ id })}`)).messages[0];
+    return (await get<MessageRow[]>(`/troika/messages${place}?${one({ rows: [id] })}`))[0];
+  };
+  const found = await find();
+  if (!found) throw new RequestError(404, 'not_found', '');
+  const body = bytesOf(found.payload, found.payload_encoding);
+  if (body.length < found.payload_bytes) throw new RequestError(413, BODY_CUT, '');
+  return body;
+}
+
+/** The server makes the copy, so that every type stays. */
+export const sendAgain = (vhost: string, queue: string, id: string): Promise<SentMessage> =>
+  request('POST', `/troika/messages${path(vhost, queue, 'resend', id)}`);
+
+export const countMessages = (source: Source): Promise<CountedMessages> =>
+  request('POST', `${of('messages', source)}/count`, { selection: source.selection });
 
 /** Searches everything. */
 export async function findMessages(selection: Selection, limit: number): Promise<FoundMessages> {
@@ -142,15 +187,15 @@ export function asDeadLetter(message: StoredMessage, vhost: string, queue?: stri
   // One that is back in the queue where it failed is an ordinary message again.
   const isDead = origin !== place || message.state === 'waiting_dead_letter' || isDeadLetterTopic(place);
   if (!isDead) return undefined;
-  return { vhost: message.vhost ?? vhost, queue: place, selection: { id: message.id } };
+  return { vhost: message.vhost ?? vhost, queue: place, selection: { rows: [message.id] } };
 }
 
 /** To the queues in which they were dead-lettered. */
 export const retryMessages = (source: Source, limit: number): Promise<Transferred> =>
   transfer(`${of('dead-letters', source)}/retry`, { limit, selection: source.selection });
 
-export const deleteMessages = (source: Source): Promise<Transferred> =>
-  request('POST', `${of('messages', source)}/delete`, { selection: source.selection });
+export const deleteMessages = (source: Source, limit: number): Promise<Transferred> =>
+  request('POST', `${of('messages', source)}/delete`, { limit, selection: source.selection });
 
 export const explain = ({ vhost, ...message }: Unsent): Promise<Explanation> =>
   request('POST', `/troika/explain${path(vhost)}`, message);

@@ -3,7 +3,7 @@
 import { tick } from 'svelte';
 
 import type { ConsoleLogin as Session, ConsoleLogout, ConsoleUser as User } from './answers';
-import { changesWaitFor, get, request, RequestError, setToken } from './api';
+import { changesWaitFor, get, request, RequestError, setToken, STILL_LOGGED_IN, utf8 } from './api';
 import { remember, remembered } from './preferences';
 
 export type { User };
@@ -70,23 +70,26 @@ export async function resume(): Promise<void> {
   return resumed;
 }
 
-function basic(name: string, password: string): string {
-  const bytes = new TextEncoder().encode(`${name}:${password}`);
-  return `Basic ${btoa(String.fromCharCode(...bytes))}`;
-}
-
 export async function logIn(name: string, password: string): Promise<void> {
-  const headers = { Authorization: basic(name, password) };
+  const headers = { Authorization: `Basic ${btoa(utf8(`${name}:${password}`))}` };
   use(await request<Session>('POST', '/troika/session', undefined, { headers }));
 }
 
 export async function logOut(): Promise<void> {
   // The page closes first and aborts its requests. Otherwise, the logout could overtake one, which is then refused.
+  const user = current;
   current = undefined;
   await tick();
   // The stream of events closes in a task of its own.
   await new Promise((resolve) => setTimeout(resolve));
-  const answer = await request<ConsoleLogout | undefined>('DELETE', '/troika/session').catch(() => undefined);
+  const answer = await request<ConsoleLogout | undefined>('DELETE', '/troika/session').catch(
+    (error: RequestError) => {
+      // The session had ended before.
+      if (current === null) return undefined;
+      current = user;
+      throw new RequestError(error.status, STILL_LOGGED_IN, error.reason);
+    },
+  );
   setUser(null);
   if (answer) location.assign(answer.url);
 }

@@ -15,29 +15,30 @@ export class Transfer {
   staying = $state.raw<Staying[]>([]);
   /** Queues that the server deletes by itself, with the moved messages. */
   temporaryQueues = $state.raw<string[]>([]);
+  /** They wait for their next attempt, or for their dead-letter target, and were not deleted. */
+  waiting = $state(0);
+  /** A request got no answer, so more messages may be done than were counted. */
+  isUncertain = $state(false);
+  hasBegun = $state(false);
   isFinished = $state(false);
   #isStopped = false;
+  /** The last message that the server has examined. */
+  #after: string | undefined;
 
-  /** `rate` limits the messages per second. */
+  /** Goes on where the last run has stopped. `rate` limits the messages per second. */
   async run(
     selection: Selection,
     rate: number | undefined,
     send: (selection: Selection, limit: number) => Promise<Transferred>,
   ): Promise<void> {
-    this.done = 0;
-    this.skipped = 0;
-    this.missingQueues = [];
-    this.staying = [];
-    this.temporaryQueues = [];
     this.#isStopped = false;
-    this.isFinished = false;
+    this.hasBegun = true;
     const limit = Math.min(rate || BATCH, BATCH);
-    let rest = selection;
     await this.action.run(async () => {
       while (!this.#isStopped) {
         const begun = Date.now();
-        const result = await send(rest, limit);
-        const { messages, skipped = 0, until_ms, after, missing_queues = [], staying = [] } = result;
+        const result = await send({ ...selection, after: this.#after }, limit);
+        const { messages, skipped = 0, after, missing_queues = [], staying = [] } = result;
         this.done += messages;
         this.skipped += skipped;
         this.missingQueues = [...new Set([...this.missingQueues, ...missing_queues])];
@@ -45,14 +46,16 @@ export class Transfer {
         this.staying = [...known.values()];
         const lost = (result.temporary_targets ?? []).map(({ queue }) => queue);
         this.temporaryQueues = [...new Set([...this.temporaryQueues, ...lost])];
-        if (messages < limit) break;
-        // Messages that come back meanwhile are not moved again, and neither are dead letters of
-        // RocketMQ, which stay in their topic.
-        rest = { ...selection, until_ms, after: after ?? undefined };
+        this.waiting += result.waiting ?? 0;
+        // Dead letters of RocketMQ stay in their topic, and must not be sent twice.
+        this.#after = after ?? undefined;
+        this.isFinished = messages < limit;
+        if (this.isFinished) break;
         if (rate) await pause((limit / rate) * 1000 - (Date.now() - begun));
       }
-      this.isFinished = true;
     });
+    const status = this.action.error?.status;
+    if (status === 0 || (status ?? 0) >= 500) this.isUncertain = true;
   }
 
   stop(): void {

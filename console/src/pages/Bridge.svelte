@@ -122,6 +122,7 @@
     <EditBridge {bridge} {onclose} ondone={found.reload} />
   {:else if open === 'skip'}
     <Confirm
+      {vhost}
       title={t('bridge.skip.title')}
       loss={t('bridge.skip.loss')}
       verb={t('bridge.skip')}
@@ -132,6 +133,7 @@
     />
   {:else if open === 'delete'}
     <Confirm
+      {vhost}
       title={t('bridge.delete.title')}
       loss={t(kind === 'shovel' ? 'bridge.delete.loss' : 'bridge.delete.loss.upstream')}
       {name}

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
   import type { ConsumerRow, StreamConsumerRow, StreamPublisherRow } from '../lib/answers';
-  import { get, path, request } from '../lib/api';
+  import { get, path, request, utf8 } from '../lib/api';
   import { bytes, count, rate } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import { notify } from '../lib/notices.svelte';
@@ -49,7 +49,7 @@
 
   async function close(event: SubmitEvent) {
     event.preventDefault();
-    const headers: Record<string, string> = reason ? { 'X-Reason': reason } : {};
+    const headers: Record<string, string> = reason ? { 'X-Reason': utf8(reason) } : {};
     if (!(await closing.run(() => request('DELETE', url, undefined, { headers })))) return;
     notify(t('connection.closed'));
     go(['connections']);

@@ -6,15 +6,15 @@
   import {
     countDeadLetters,
     type DeadLetterCount,
-    deleteMessages,
+    type FoundMessages,
     peekMessages,
     type Source,
     type StoredMessage,
+    type TransferOrder,
   } from '../lib/messages';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
-  import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
   import Loading from '../parts/Loading.svelte';
   import MessageList from '../parts/MessageList.svelte';
@@ -22,14 +22,15 @@
   import Title from '../parts/Title.svelte';
   import TransferDialog from '../parts/TransferDialog.svelte';
 
-  const LOOK_MAX = 20;
+  const PAGE = 20;
   const rows = live((signal) => countDeadLetters(signal));
   const keyOf = ({ vhost, kind, queue, dead_lettered_in, reason }: DeadLetterCount) =>
     JSON.stringify([vhost, kind, queue, dead_lettered_in, reason]);
 
-  let chosen = $state.raw<{ row: DeadLetterCount; what: 'retry' | 'delete' } | undefined>();
-  let looked = $state.raw<{ key: string; messages: StoredMessage[] } | undefined>();
-  let letter = $state.raw<Source | undefined>();
+  const hasVhosts = $derived(rows.data?.some(({ vhost }) => vhost !== '/'));
+
+  let looked = $state.raw<({ key: string } & FoundMessages) | undefined>();
+  let order = $state.raw<TransferOrder | undefined>();
   const looking = new Action();
 
   /** Those of RocketMQ are in a topic of their own. */
@@ -37,16 +38,15 @@
     return { vhost, queue, selection: kind === 'topic' ? {} : { dead_lettered_in, reason } };
   }
 
-  async function look(row: DeadLetterCount) {
-    const key = keyOf(row);
-    if (looked?.key === key) {
-      looked = undefined;
-      return;
-    }
-    await looking.run(async () => {
-      const { messages } = await peekMessages(sourceOf(row), LOOK_MAX);
-      looked = { key, messages };
+  function lookFurther(row: DeadLetterCount, shown: StoredMessage[]) {
+    return looking.run(async () => {
+      looked = { key: keyOf(row), ...(await peekMessages(sourceOf(row), PAGE, undefined, shown)) };
     });
+  }
+
+  function toggle(row: DeadLetterCount) {
+    if (looked?.key === keyOf(row)) looked = undefined;
+    else lookFurther(row, []);
   }
 
   function reload() {
@@ -78,6 +78,7 @@
       </thead>
       <tbody>
         {#each rows.data as row (keyOf(row))}
+          {const total = $derived(count(row.messages) + (row.has_more ? '+' : ''))}
           <tr>
             <th scope="row">
               <a
@@ -86,9 +87,10 @@
               >
                 {row.dead_lettered_in}
               </a>
+              {#if hasVhosts}<div class="none">{t('vhost')} <span class="name">{row.vhost}</span></div>{/if}
             </th>
             <td>{t(`reason.${row.reason}`)}</td>
-            <td class="number">{count(row.messages)}{row.has_more ? '+' : ''}</td>
+            <td class="number">{total}</td>
             <td class="wide"><Time at={row.newest_ms} /></td>
             <td class="wide">
               <a class="name" href={to([row.kind === 'topic' ? 'topics' : 'queues', row.vhost, row.queue])}>
@@ -96,26 +98,40 @@
               </a>
             </td>
             <td class="actions">
-              <button class="quiet" aria-expanded={looked?.key === keyOf(row)} onclick={() => look(row)}>
+              <button class="quiet" aria-expanded={looked?.key === keyOf(row)} onclick={() => toggle(row)}>
                 {t('look')}
               </button>
-              <button class="quiet" onclick={() => (chosen = { row, what: 'retry' })}>{t('retry')}</button>
+              <button class="quiet" onclick={() => (order = { ...sourceOf(row), verb: 'retry' })}>
+                {t('retry')}
+              </button>
               {#if row.kind === 'queue'}
-                <button class="quiet" onclick={() => (chosen = { row, what: 'delete' })}>
+                <button
+                  class="quiet"
+                  onclick={() => (order = { ...sourceOf(row), verb: 'delete', name: row.dead_lettered_in })}
+                >
                   {t('delete')}
                 </button>
               {/if}
             </td>
           </tr>
           {#if looked?.key === keyOf(row)}
+            {const shown = $derived(looked.messages)}
             <tr>
               <td colspan="6">
                 <MessageList
-                  messages={looked.messages}
+                  messages={shown}
                   vhost={row.vhost}
                   queue={row.queue}
-                  onretry={(one) => (letter = one)}
+                  ontransfer={(chosen) => (order = chosen)}
                 />
+                {#if !looked.isComplete && (row.has_more || shown.length < row.messages)}
+                  <div class="tools">
+                    {t('dead_letters.shown', { count: shown.length, all: total })}
+                    <button disabled={looking.isRunning} onclick={() => lookFurther(row, shown)}>
+                      {t('messages.next')}
+                    </button>
+                  </div>
+                {/if}
               </td>
             </tr>
           {/if}
@@ -125,32 +141,4 @@
   </div>
 {/if}
 
-{#if letter}
-  <TransferDialog
-    source={letter}
-    expected={1}
-    hasOrigin
-    onclose={() => (letter = undefined)}
-    ondone={reload}
-  />
-{:else if chosen?.what === 'retry'}
-  <TransferDialog
-    source={sourceOf(chosen.row)}
-    expected={chosen.row.messages}
-    hasOrigin
-    onclose={() => (chosen = undefined)}
-    ondone={reload}
-  />
-{:else if chosen}
-  {const { row } = $derived(chosen)}
-  <Confirm
-    title={t('dead_letters.delete.title')}
-    loss={t('dead_letters.delete.loss', { count: row.messages, reason: t(`reason.${row.reason}`) })}
-    name={row.dead_lettered_in}
-    verb={t('delete')}
-    done={t('dead_letters.deleted', { count: row.messages })}
-    run={() => deleteMessages(sourceOf(row))}
-    ondone={reload}
-    onclose={() => (chosen = undefined)}
-  />
-{/if}
+{#if order}<TransferDialog {order} onclose={() => (order = undefined)} ondone={reload} />{/if}

@@ -99,6 +99,7 @@
   <Bind {vhost} end={{ destination: name, kind: 'e' }} onclose={close} ondone={reloadBindings} />
 {:else if dialog === 'delete'}
   <Confirm
+    {vhost}
     title={t('exchange.delete.title')}
     {loss}
     {name}

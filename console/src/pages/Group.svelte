@@ -105,6 +105,7 @@
   />
 {:else if dialog === 'delete'}
   <Confirm
+    {vhost}
     title={t('group.delete.title')}
     loss={t('group.delete.loss')}
     {name}

@@ -15,6 +15,7 @@
     type Source,
     type StoredMessage,
     type TopicRange,
+    type TransferOrder,
   } from '../lib/messages';
   import type { Destination, Vhost } from '../lib/objects';
   import { change, route } from '../lib/route.svelte';
@@ -67,7 +68,7 @@
   /** Of the RocketMQ topic that the form names. */
   let partitions = $state.raw<PartitionRow[] | undefined>();
   let found = $state.raw<FoundMessages | undefined>();
-  let letter = $state.raw<Source | undefined>();
+  let ordered = $state.raw<TransferOrder | undefined>();
   const searching = new Action();
 
   async function suggest() {
@@ -262,7 +263,7 @@
         messages={found.messages}
         vhost={source?.vhost ?? asked.vhost}
         queue={source?.queue}
-        onretry={(one) => (letter = one)}
+        ontransfer={(order) => (ordered = order)}
         hasPlaces={found.messages[0]?.vhost !== undefined}
       />
     {/if}
@@ -277,15 +278,7 @@
     {/if}
   {/if}
 {/if}
-{#if letter}
-  <TransferDialog
-    source={letter}
-    expected={1}
-    hasOrigin
-    onclose={() => (letter = undefined)}
-    ondone={search}
-  />
-{/if}
+{#if ordered}<TransferDialog order={ordered} onclose={() => (ordered = undefined)} ondone={search} />{/if}
 
 <style>
   .fields {

@@ -36,12 +36,12 @@
     return url ? { url, message: await get<MessageRow>(url, signal) } : undefined;
   }, PAUSE_MS);
 
-  let chosen = $state.raw<{ name: string; url: string } | undefined>();
+  let chosen = $state.raw<{ vhost: string; name: string; url: string } | undefined>();
   const urlOf = (...parts: string[]) => `/troika/mqtt${path(view, ...parts)}`;
 </script>
 
-{#snippet deletion(name: string, url: string)}
-  <button class="quiet" onclick={() => (chosen = { name, url })}>{t('delete')}</button>
+{#snippet deletion(vhost: string, name: string, url: string)}
+  <button class="quiet" onclick={() => (chosen = { vhost, name, url })}>{t('delete')}</button>
 {/snippet}
 
 <Title title={t('page.mqtt')} />
@@ -107,7 +107,9 @@
               <td class="number wide">{count(row.subscriptions)}</td>
               <td class="number">{count(row.ready)}</td>
               <td class="name wide">{row.vhost}</td>
-              <td class="actions">{@render deletion(row.client_id, urlOf(row.vhost, row.client_id))}</td>
+              <td class="actions">
+                {@render deletion(row.vhost, row.client_id, urlOf(row.vhost, row.client_id))}
+              </td>
             </tr>
           {/each}
         {:else if view === 'subscriptions'}
@@ -118,7 +120,7 @@
               <td class="number">{row.qos}</td>
               <td class="name wide">{row.vhost}</td>
               <td class="actions">
-                {@render deletion(row.filter, urlOf(row.vhost, row.client_id, row.filter))}
+                {@render deletion(row.vhost, row.filter, urlOf(row.vhost, row.client_id, row.filter))}
               </td>
             </tr>
           {/each}
@@ -139,7 +141,7 @@
                 >
                   {t('look')}
                 </button>
-                {@render deletion(row.topic, url)}
+                {@render deletion(row.vhost, row.topic, url)}
               </td>
             </tr>
             {#if open === url}
@@ -148,11 +150,7 @@
                   <Failure error={opened.error} />
                   {#if opened.data?.url === url}
                     <!-- An id with a dot marks a message that is in no queue. -->
-                    <Message
-                      message={{ ...opened.data.message, id: '.' }}
-                      vhost={row.vhost}
-                      onretry={undefined}
-                    />
+                    <Message message={{ ...opened.data.message, id: '.' }} vhost={row.vhost} {url} />
                   {/if}
                 </td>
               </tr>
@@ -169,6 +167,7 @@
 {#if chosen}
   {const target = $derived(chosen)}
   <Confirm
+    vhost={target.vhost}
     title={t('mqtt.delete', { name: target.name })}
     loss={t(`mqtt.${view}.loss`)}
     verb={t('delete')}

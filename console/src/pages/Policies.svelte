@@ -120,6 +120,7 @@
   {const { policy } = $derived(deleted)}
   {const url = $derived(urlOf(deleted))}
   <Confirm
+    vhost={policy.vhost}
     title={t('policy.delete.title')}
     loss={t('policy.delete.loss')}
     name={policy.name}

@@ -206,28 +206,17 @@
 
 {#if dialog === 'publish'}
   <Publish {vhost} exchange="" routingKey={name} onclose={close} ondone={reload} />
-{:else if dialog === 'move'}
+{:else if dialog === 'move' || dialog === 'purge'}
   <TransferDialog
-    source={{ vhost, queue: name, selection: {} }}
-    expected={queue.data?.messages_ready ?? 0}
+    order={{ verb: dialog, vhost, queue: name, selection: {}, ...(dialog === 'purge' && { name }) }}
     onclose={close}
     ondone={reload}
   />
 {:else if dialog === 'bind'}
   <Bind {vhost} end={{ destination: name, kind: 'q' }} onclose={close} ondone={() => bindings.reload()} />
-{:else if dialog === 'purge'}
-  <Confirm
-    title={t('purge.title')}
-    loss={t('purge.loss', { count: queue.data?.messages_ready ?? 0 })}
-    {name}
-    verb={t('purge')}
-    done={t('purge.done', { name })}
-    run={() => request('DELETE', `${url}/contents`)}
-    ondone={reload}
-    onclose={close}
-  />
 {:else if dialog === 'delete'}
   <Confirm
+    {vhost}
     title={t('queue.delete.title')}
     loss={t('queue.delete.loss', { count: queue.data?.messages ?? 0 })}
     {name}

@@ -172,6 +172,7 @@
   />
 {:else if dialog === 'delete'}
   <Confirm
+    {vhost}
     title={t('topic.delete.title')}
     loss={t('topic.delete.loss', { count: topic.data?.topic.messages ?? 0 })}
     {name}

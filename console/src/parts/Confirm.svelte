@@ -2,13 +2,14 @@
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
   import { notify } from '../lib/notices.svelte';
-  import { printable } from '../lib/printable';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
+  import TypedName from './TypedName.svelte';
 
   interface Props {
     title: string;
+    vhost?: string | undefined;
     /** What will be lost, or what else follows. */
     loss: string;
     /** What follows in detail. */
@@ -25,10 +26,21 @@
     ondone?: () => void;
     onclose: () => void;
   }
-  const { title, loss, points = [], name, isHarmless, verb, done, run, ondone, onclose }: Props = $props();
+  const {
+    title,
+    vhost,
+    loss,
+    points = [],
+    name,
+    isHarmless,
+    verb,
+    done,
+    run,
+    ondone,
+    onclose,
+  }: Props = $props();
   const action = new Action();
-  let typed = $state('');
-  const isConfirmed = $derived(name === undefined || typed === name || typed === printable(name));
+  let isConfirmed = $state(name === undefined);
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
@@ -39,7 +51,7 @@
   }
 </script>
 
-<Dialog {title} {onclose}>
+<Dialog {title} {vhost} {onclose}>
   <form onsubmit={submit}>
     <p>{loss}</p>
     {#if points.length > 0}
@@ -48,12 +60,7 @@
       </ul>
     {/if}
     <Failure error={action.error} />
-    {#if name !== undefined}
-      <label>
-        <span>{t('confirm.type')} <strong class="name">{name}</strong></span>
-        <input bind:value={typed} autocomplete="off" spellcheck="false" />
-      </label>
-    {/if}
+    {#if name !== undefined}<TypedName {name} bind:isConfirmed />{/if}
     <div class="buttons">
       <button type="button" onclick={onclose}>{t('cancel')}</button>
       <button class={isHarmless ? 'primary' : 'danger'} disabled={!isConfirmed || action.isRunning}>

@@ -10,8 +10,10 @@
     onclose: () => void;
     children: Snippet;
     isWide?: boolean;
+    /** That of the object, because another one may have the same name. */
+    vhost?: string | undefined;
   }
-  const { title, onclose, children, isWide = false }: Props = $props();
+  const { title, onclose, children, isWide = false, vhost }: Props = $props();
   const id = $props.id();
 
   function open(dialog: HTMLDialogElement) {
@@ -27,6 +29,7 @@
       <button class="quiet icon-only" aria-label={t('close')}><Icon name="close" /></button>
     </form>
   </header>
+  {#if vhost !== undefined}<p class="none">{t('vhost')} <strong class="name">{vhost}</strong></p>{/if}
   {@render children()}
 </dialog>
 

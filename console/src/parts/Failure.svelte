@@ -1,10 +1,13 @@
 <!-- What was refused, and by which rule: our words for the code, and the text of the server. -->
 <script lang="ts">
   import {
+    BODY_CUT,
+    DOTS_AS_NAME,
     EXISTS,
     type RequestError,
     RESULT_UNKNOWN,
     SIGN_ON_REFUSED,
+    STILL_LOGGED_IN,
     UNAVAILABLE,
     UNREACHABLE,
   } from '../lib/api';
@@ -26,6 +29,9 @@
     'Object Not Found': 'error.no_object',
     not_found: 'error.no_object',
     [UNAVAILABLE]: 'error.unavailable',
+    [STILL_LOGGED_IN]: 'error.still_logged_in',
+    [BODY_CUT]: 'error.body_cut',
+    [DOTS_AS_NAME]: 'error.dots_as_name',
   };
   const word = $derived(error && (WORDS[error.code] ?? 'error.refused'));
   /** The code says as much as these texts. */

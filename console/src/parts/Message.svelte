@@ -1,16 +1,16 @@
 <!-- One stored message: its story, its properties and its body. All of it is foreign text. -->
 <script lang="ts">
-  import type { RabbitPublished } from '../lib/answers';
-  import { path, request } from '../lib/api';
-  import { type BodyForm, bytesOf, formsOf, likelyForm, shownAs } from '../lib/body';
+  import { Action } from '../lib/action.svelte';
+  import { type BodyForm, bytesOf, formsOf, likelyForm, shownAs, textOf } from '../lib/body';
   import { bytes, count, exactTime } from '../lib/format';
-  import { jmsDestination, rocketmqValues, type StoredMessage } from '../lib/messages';
+  import { jmsDestination, rocketmqValues, sendAgain, type StoredMessage, wholeBody } from '../lib/messages';
   import { notify } from '../lib/notices.svelte';
   import { exchangeName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Copy from './Copy.svelte';
+  import Failure from './Failure.svelte';
   import JmsFields from './JmsFields.svelte';
   import Time from './Time.svelte';
   import Values from './Values.svelte';
@@ -21,9 +21,11 @@
     /** The queue or topic that has it. */
     queue?: string | undefined;
     /** Only for a dead letter. */
-    onretry: (() => void) | undefined;
+    onretry?: (() => void) | undefined;
+    /** Only for a retained message: its address in the API. */
+    url?: string;
   }
-  const { message, vhost, queue, onretry }: Props = $props();
+  const { message, vhost, queue, onretry, url }: Props = $props();
   const body = $derived(bytesOf(message.payload, message.payload_encoding));
   let chosen = $state<BodyForm | undefined>();
   const forms = $derived(formsOf(body));
@@ -46,8 +48,8 @@
     ),
   );
   const jmsPlace = $derived(jms ? jmsDestination(message) : undefined);
-  /** A copy is sent over AMQP, which has no maps, streams or Java objects. */
-  const canBeCopied = $derived(!jms || ['TextMessage', 'BytesMessage'].includes(jms.class));
+  /** The server has no place from which it could read it again. */
+  const isPassing = $derived(message.id.startsWith('.') && !url);
   /** A map or a stream is shown as its entries, until the user chooses a form. */
   const hasEntries = $derived(jms?.entry_count != null);
   const showsEntries = $derived(hasEntries && chosen === undefined);
@@ -60,22 +62,21 @@
       : { id: message.properties.message_id },
   );
   let isResending = $state(false);
+  const loading = new Action();
 
-  function download() {
-    const url = URL.createObjectURL(new Blob([body as BlobPart]));
+  async function download() {
+    const whole = isWhole ? body : await wholeBody(message, vhost, queue, url);
     const link = document.createElement('a');
-    link.href = url;
+    link.href = URL.createObjectURL(new Blob([whole as BlobPart]));
     link.download = `message-${message.id.replace(/\W/g, '')}`;
     link.click();
-    URL.revokeObjectURL(url);
+    URL.revokeObjectURL(link.href);
   }
 
   async function resend() {
-    const url = `/exchanges${path(vhost, exchangeName(message.exchange), 'publish')}`;
-    const { routing_key, properties, payload, payload_encoding } = message;
-    const copy = { routing_key, properties, payload, payload_encoding };
-    const { routed } = await request<RabbitPublished>('POST', url, copy);
-    notify(t(routed ? 'message.resent' : 'publish.unroutable'));
+    const { queues } = await sendAgain(vhost, queue ?? '', message.id);
+    const names = queues.filter(({ is_accepted }) => !is_accepted).map(({ name }) => name);
+    notify(names.length > 0 ? t('message.resent.dropped', { names: names.join(', ') }) : t('message.resent'));
   }
 </script>
 
@@ -183,16 +184,25 @@
     </div>
     {#if jms}<span class="none">{jms.class}</span>{/if}
     <span class="none">{bytes(message.payload_bytes)}</span>
-    <Copy text={shown} />
-    <button type="button" class="quiet" onclick={download} disabled={!isWhole}>{t('download')}</button>
+    <!-- The body as it is stored, without the indentation of the view. -->
+    {#if isWhole}<Copy text={form === 'json' || form === 'xml' ? (textOf(body) ?? '') : shown} />{/if}
+    <button
+      type="button"
+      class="quiet"
+      onclick={() => loading.run(download)}
+      disabled={loading.isRunning || (isPassing && !isWhole)}
+    >
+      {t('download')}
+    </button>
     {#if onretry}
       <button type="button" class="quiet" onclick={onretry}>{t('message.resend')}</button>
-    {:else if isInQueue && canBeCopied}
-      <button type="button" class="quiet" onclick={() => (isResending = true)} disabled={!isWhole}>
+    {:else if isInQueue}
+      <button type="button" class="quiet" onclick={() => (isResending = true)}>
         {t('message.resend')}
       </button>
     {/if}
   </div>
+  <Failure error={loading.error} />
   {#if jms && showsEntries}
     {#if jms.entries.length < (jms.entry_count ?? 0)}
       <p class="none">{t('jms.cut', { shown: count(jms.entries.length), all: count(jms.entry_count) })}</p>
@@ -208,6 +218,7 @@
 </article>
 {#if isResending}
   <Confirm
+    {vhost}
     title={t('message.resend.title')}
     loss={t('message.resend.about', { exchange: exchangeName(message.exchange), key: message.routing_key })}
     verb={t('message.resend')}

@@ -2,7 +2,7 @@
 <script lang="ts">
   import { readable } from '../lib/body';
   import { bytes, count } from '../lib/format';
-  import { asDeadLetter, type Source, type StoredMessage } from '../lib/messages';
+  import { asDeadLetter, type StoredMessage, type TransferOrder } from '../lib/messages';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -16,20 +16,30 @@
     vhost: string;
     /** The queue or topic of messages that name none. */
     queue: string | undefined;
-    /** The user wants to retry one dead letter. */
-    onretry?: (letter: Source) => void;
+    /** The user wants to retry one dead letter, or has selected messages of `queue`. */
+    ontransfer?: (order: TransferOrder) => void;
     /** The user wants to see one message whole. */
     onopen?: () => void;
     /** The messages are from several queues. */
     hasPlaces?: boolean;
   }
-  const { messages, vhost, queue, onretry, onopen, hasPlaces = false }: Props = $props();
+  const { messages, vhost, queue, ontransfer, onopen, hasPlaces = false }: Props = $props();
   const BEGINNING = 160;
   /** Then the columns have RocketMQ's words. */
   const isRocketmq = $derived(messages.length > 0 && messages.every(({ rocketmq }) => rocketmq));
   const isHistory = $derived(messages.every(({ settlement }) => settlement));
   /** The key of the message that is shown whole. */
   let open = $state<string | undefined>();
+  let ticked = $state<string[]>([]);
+  const chosen = $derived(messages.filter(({ id }) => ticked.includes(id)));
+  const isDead = (message: StoredMessage) => asDeadLetter(message, vhost, queue) !== undefined;
+  /** The ids of messages in topics have a dot. These cannot be removed. */
+  const isTopic = $derived(messages.some(({ id }) => id.includes('.')));
+  const canChoose = $derived(ontransfer && queue !== undefined && (!isTopic || messages.every(isDead)));
+
+  function transferChosen(verb: TransferOrder['verb']) {
+    ontransfer?.({ verb, vhost, queue: queue ?? '', selection: { rows: chosen.map(({ id }) => id) } });
+  }
 
   function toggle(key: string) {
     open = open === key ? undefined : key;
@@ -55,6 +65,24 @@
   }
 </script>
 
+{#if canChoose}
+  {const verb = $derived((chosen.length > 0 ? chosen : messages).every(isDead) ? 'retry' : 'move')}
+  <div class="tools" role="group" aria-label={t('messages.chosen', { count: chosen.length })}>
+    <label class="check">
+      <input
+        type="checkbox"
+        checked={chosen.length === messages.length}
+        onchange={(event) => (ticked = event.currentTarget.checked ? messages.map(({ id }) => id) : [])}
+      />
+      {t('messages.choose.all')}
+    </label>
+    {#if chosen.length > 0}
+      {t('messages.chosen', { count: chosen.length })}
+      <button onclick={() => transferChosen(verb)}>{t(verb)}</button>
+      {#if !isTopic}<button onclick={() => transferChosen('delete')}>{t('delete')}</button>{/if}
+    {/if}
+  </div>
+{/if}
 <div class="scroll" {@attach scrollsByKeys}>
   <table>
     <thead>
@@ -76,6 +104,14 @@
         {const key = $derived(keyOf(message))}
         <tr>
           <th scope="row" class="when">
+            {#if canChoose}
+              <input
+                type="checkbox"
+                value={message.id}
+                bind:group={ticked}
+                aria-label={t('messages.choose')}
+              />
+            {/if}
             <button type="button" class="quiet" aria-expanded={open === key} onclick={() => toggle(key)}>
               <Icon name={open === key ? 'down' : 'right'} />
               <Time at={isHistory ? message.settlement?.at_ms : message.received_ms} />
@@ -102,7 +138,7 @@
                 {message}
                 queue={message.queue ?? message.topic ?? queue}
                 vhost={message.vhost ?? vhost}
-                onretry={letter && onretry && (() => onretry(letter))}
+                onretry={letter && ontransfer && (() => ontransfer({ ...letter, verb: 'retry' }))}
               />
             </td>
           </tr>

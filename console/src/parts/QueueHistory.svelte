@@ -110,7 +110,7 @@
       {#if found}
         {const shown = $derived(found.messages)}
         {#if shown.length > 0}
-          <MessageList messages={shown} {vhost} queue={undefined} onretry={() => {}} />
+          <MessageList messages={shown} {vhost} queue={name} />
         {:else}
           <p class="empty">{t(found.isComplete ? 'kept.none' : 'kept.unfinished')}</p>
         {/if}

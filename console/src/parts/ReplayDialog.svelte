@@ -62,7 +62,7 @@
   }
 </script>
 
-<Dialog title={t('replay.title', { name })} {onclose}>
+<Dialog title={t('replay.title', { name })} {vhost} {onclose}>
   {#if started}
     <ReplayProgress replay={watched.data ?? started} oncancelled={() => watched.reload()} />
     <Failure error={watched.error} />

@@ -40,7 +40,7 @@
   }
 </script>
 
-<Dialog title={t('group.reset.title', { name: group })} {onclose}>
+<Dialog title={t('group.reset.title', { name: group })} {vhost} {onclose}>
   <form onsubmit={submit}>
     <Failure error={action.error} />
     <label>

@@ -75,7 +75,7 @@
           </tr>
           {#if open === message.id}
             <tr>
-              <td colspan="5"><Message {message} vhost={message.vhost ?? '/'} onretry={undefined} /></td>
+              <td colspan="5"><Message {message} vhost={message.vhost ?? '/'} /></td>
             </tr>
           {/if}
         {/each}
@@ -90,11 +90,12 @@
 {#if chosen}
   {const message = $derived(chosen)}
   <Confirm
+    vhost={message.vhost ?? undefined}
     title={t('scheduled.cancel.title')}
     loss={t('scheduled.cancel.loss', { name: destination(message) })}
     verb={t('scheduled.cancel')}
     done={t('scheduled.cancelled')}
-    run={() => cancelScheduled(message.id)}
+    run={() => cancelScheduled(message)}
     ondone={() => found.reload()}
     onclose={() => (chosen = undefined)}
   />

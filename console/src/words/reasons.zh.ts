@@ -746,6 +746,13 @@ export const reasons: Record<string, string> = {
   'it is a stream, which keeps its messages anyway, and a consumer can start at any time':
     '它是流，本来就会保留消息，消费者可以从任意时间点开始',
   '"{}" is not the id of a row of a history': '“{1}”不是历史记录的行 ID',
+  '"{}" is not the as_of of a count': '“{1}”不是统计返回的 as_of',
+  'these messages were counted in another queue or topic, or before it was declared again':
+    '这些消息是在另一个队列或主题中统计的，或者该队列或主题此后被重新声明过',
+  'the message is no longer in this queue': '该消息已不在此队列中',
+  'the message reaches no queue; `troika explain` says why':
+    '该消息不会到达任何队列；`troika explain` 会说明原因',
+  'exchange "{}" accepts no messages of clients': '交换机“{1}”不接受客户端的消息',
   '"{}" is not the id of a row': '“{1}”不是行 ID',
   'selector "{}": {}': '选择器“{1}”无效：{*2}',
   'the selector of a replay must not be longer than {} bytes': '重放的选择器不能超过 {1} 字节',

@@ -2,13 +2,11 @@
 // class, and scheduled ones. With `pictures=DIRECTORY`, it saves a picture of each page.
 'use strict';
 
-const { execFileSync } = require('node:child_process');
 const { readFileSync } = require('node:fs');
 const { connect } = require('node:net');
 const { join } = require('node:path');
 
-const { chromium } = require('playwright-core');
-
+const { launch } = require('./browser');
 const { args, assert, name, once, run } = require('./scenario');
 const { patientPage } = require('./timeouts');
 
@@ -70,9 +68,7 @@ async function send_messages_of_each_class() {
 }
 
 async function log_in() {
-  const executablePath = execFileSync('which', ['chromium']).toString().trim();
-  const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
-  browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
+  browser = await launch();
   page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));
@@ -122,7 +118,7 @@ async function see_the_rates() {
 
 async function openMessage(text) {
   await page.goto(`${address}/#/messages?vhost=%2F&queue=Q2`);
-  await row(text).getByRole('button', { expanded: false }).click();
+  await row(text).first().getByRole('button', { expanded: false }).click();
   await page.getByRole('article').getByText('JMSMessageID').waitFor();
 }
 
@@ -136,7 +132,6 @@ async function read_messages_in_the_words_of_jms() {
   assert.deepEqual(await entries(), ['b byte[] 0102', 's String v', 'c char z']);
   await page.getByRole('article').getByText('MapMessage').waitFor();
   await page.getByRole('article').getByText('for queue://Q2').waitFor();
-  assert.equal(await page.getByRole('button', { name: 'Send again' }).count(), 0, 'a copy would be no map');
   await check('map-en');
   await openMessage('s, 4, true');
   assert.deepEqual(await entries(), ['1 String s', '2 long 4', '3 boolean true']);
@@ -148,6 +143,16 @@ async function read_messages_in_the_words_of_jms() {
   assert.match(await header('JMSMessageID'), /^ID:.*:1:1:1:1$/);
   assert.deepEqual(await entries(), ['d double 2.5', 'sh short 2', 'f float 1.5', 'by byte 1']);
   await check('text-en');
+}
+
+async function the_copy_of_a_map_is_a_map() {
+  await openMessage('b=0102');
+  await page.getByRole('button', { name: 'Send again' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Send again' }).click();
+  await page.getByText('A copy was sent').waitFor();
+  await page.reload();
+  await row('b=0102').nth(1).getByRole('button').click();
+  assert.deepEqual(await entries(), ['b byte[] 0102', 's String v', 'c char z']);
 }
 
 async function see_scheduled_messages() {
@@ -187,5 +192,6 @@ run(
   see_the_subscribers,
   see_the_rates,
   read_messages_in_the_words_of_jms,
+  the_copy_of_a_map_is_a_map,
   see_it_in_chinese_on_a_phone,
 );

@@ -2,12 +2,10 @@
 // queue, and messages. With `pictures=DIRECTORY`, it saves a picture of each page.
 'use strict';
 
-const { execFileSync } = require('node:child_process');
 const { readFileSync } = require('node:fs');
 const { join } = require('node:path');
 
-const { chromium } = require('playwright-core');
-
+const { launch } = require('./browser');
 const { args, assert, name, nameserver, run } = require('./scenario');
 const { patientPage, rocketmqClient } = require('./timeouts');
 
@@ -64,9 +62,7 @@ async function use_a_topic() {
 }
 
 async function log_in() {
-  const executablePath = execFileSync('which', ['chromium']).toString().trim();
-  const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
-  browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
+  browser = await launch();
   page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));

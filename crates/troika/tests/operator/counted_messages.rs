@@ -136,7 +136,7 @@ fn a_copy_needs_the_rights_to_read_and_to_send() {
     done(dir, "queue declare from");
     done(dir, "binding add amq.topic from --key #");
     let typed = "-H a=1.10 -H b=1e5 -H c=12345678901234567890123 -H d=7 -H e=1.5";
-    done(dir, &format!("send amq.topic --key k --body 1 {typed}"));
+    done(dir, &format!("send amq.topic k --body 1 {typed}"));
     let resend = |login: &str, row: &str| {
         let path = format!("/troika/messages/%2F/from/resend/{row}");
         call(api, login, "POST", &path, "")

@@ -16,10 +16,7 @@ use crate::toolchain::{ScenarioNeed, system};
 
 pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
-        needs: &[
-            ScenarioNeed::NodePackages,
-            ScenarioNeed::Tool(system::CHROMIUM),
-        ],
+        needs: BROWSER,
         ..ClusterCase::new("console", console)
     },
     ClusterCase {
@@ -31,11 +28,12 @@ pub const SCENARIOS: &[ClusterCase] = &[
         ..ClusterCase::new("console advises during failures", advice)
     },
     ClusterCase {
-        needs: &[
-            ScenarioNeed::NodePackages,
-            ScenarioNeed::Tool(system::CHROMIUM),
-        ],
+        needs: BROWSER,
         ..ClusterCase::new("console explains alarms", alarms)
+    },
+    ClusterCase {
+        needs: BROWSER,
+        ..ClusterCase::new("move and retry in the console across a failover", transfers)
     },
     ClusterCase {
         needs: &[ScenarioNeed::PythonPackages, ScenarioNeed::Prometheus],
@@ -43,12 +41,17 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
 ];
 
+const BROWSER: &[ScenarioNeed] = &[
+    ScenarioNeed::NodePackages,
+    ScenarioNeed::Tool(system::CHROMIUM),
+];
+const TRANSFERS: &str = "failover_console";
 const CONSOLE: &str = "cluster_console";
 const ADVICE: &str = "cluster_advice";
 const ALARMS: &str = "console_alarms";
 const METRICS: &str = "cluster_metrics";
 /// The programs of these scenarios.
-pub const WATCHERS: [&str; 4] = [CONSOLE, ADVICE, ALARMS, METRICS];
+pub const WATCHERS: [&str; 5] = [CONSOLE, TRANSFERS, ADVICE, ALARMS, METRICS];
 
 /// At this rate, the copy of the ballast does not end before the browser has seen it.
 const SLOW_COPY: (&str, &str) = ("TROIKA__CLUSTER__COPY_BYTES_PER_SECOND", "10000");
@@ -104,6 +107,13 @@ fn alarms(trial: &mut ClusterTrial) -> Result<String, String> {
     let disk = format!("disk={}", node.on_disk("").display());
     cluster.start(0)?;
     watch(cluster, ProgramLanguage::Node, ALARMS, &disk)?;
+    Ok(String::new())
+}
+
+fn transfers(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    watch(cluster, ProgramLanguage::Node, TRANSFERS, "messages=200")?;
     Ok(String::new())
 }
 
@@ -165,6 +175,7 @@ fn operate(cluster: &mut TestCluster, line: &str) -> Result<(), String> {
         ["stop", _] => cluster.nodes[node].stop()?,
         ["pause", _] => cluster.nodes[node].pause(),
         ["resume", _] => cluster.nodes[node].resume(),
+        ["await-all", _] => drop(cluster.wait_until_whole()?),
         ["start-slowly", _] => {
             let machine = &mut cluster.nodes[node];
             let mut server = Command::new(&machine.binary);

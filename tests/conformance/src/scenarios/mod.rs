@@ -390,6 +390,7 @@ fn by_subject() -> Vec<Case> {
         "guides",
         "stomp_browser",
         "jms_console",
+        "messages_console",
         "rocketmq_console",
     ] {
         cases.push(Case {

@@ -58,6 +58,7 @@ const SLOW: &[&str] = &[
     "cluster kubernetes",
     "cluster lag has a reason and falls, and catching up does not stop traffic",
     "cluster membership changes are safe during faults",
+    "cluster move and retry in the console across a failover",
     "cluster no node founds or serves alone, in any start order",
     "cluster no node gives other routes than the leader",
     "cluster of two, gRPC client for Node.js",

@@ -1,0 +1,16 @@
+<!-- The user confirms a loss by typing the name of the object. -->
+<script lang="ts">
+  import { printable } from '../lib/printable';
+  import { t } from '../lib/words.svelte';
+
+  let { name, isConfirmed = $bindable() }: { name: string; isConfirmed: boolean } = $props();
+</script>
+
+<label>
+  <span>{t('confirm.type')} <strong class="name">{name}</strong></span>
+  <input
+    oninput={(event) => (isConfirmed = [name, printable(name)].includes(event.currentTarget.value))}
+    autocomplete="off"
+    spellcheck="false"
+  />
+</label>
