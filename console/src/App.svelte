@@ -4,7 +4,7 @@
 
   import { Action } from './lib/action.svelte';
   import { RequestError } from './lib/api';
-  import { NAVIGATION } from './lib/navigation';
+  import { mayOpen, places } from './lib/navigation';
   import { notices } from './lib/notices.svelte';
   import { pageAt } from './lib/pages';
   import { route, to } from './lib/route.svelte';
@@ -96,7 +96,7 @@
         {t('search')} <kbd>/</kbd>
       </button>
       <nav aria-label={t('menu')}>
-        {#each NAVIGATION as { word, icon, path, holds, isFirst } (word)}
+        {#each places() as { word, icon, path, holds, isFirst } (word)}
           {const isCurrent = $derived(first === '' ? path.length === 0 : holds.includes(first))}
           <a href={to(path)} class={{ first: isFirst }} aria-current={isCurrent ? 'page' : undefined}>
             <Icon name={icon} />
@@ -118,7 +118,9 @@
       <Staleness />
       <Failure error={leaving.error} />
       {#key route.path.join('\n')}
-        {#if page}
+        {#if !mayOpen(route.path)}
+          <p class="empty">{t('page.forbidden')}</p>
+        {:else if page}
           {const { load, props } = page}
           <OnDemand {load}>
             {#snippet children(Page)}<Page {...props} />{/snippet}

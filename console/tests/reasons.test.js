@@ -20,7 +20,7 @@ const CRATES = new URL('../../crates/', import.meta.url).pathname;
  */
 const SOURCES = {
   'admin/control/src': `addresses amqp_session bindings changes cluster#outage cluster#whose_file damage
-    diagnosis#missing diagnosis#blocked diagnosis#certificates forgetting group_offsets groups object_change
+    diagnosis#missing diagnosis#blocked diagnosis#certificates forgetting group_offsets groups lockout object_change
     operations pauses plugins policy_overlaps policy_preview policy_rights users`,
   'admin/control/src/bridges': 'change check peer_tests',
   'admin/control/src/diagnosis': 'jobs name_servers queues#volatile_targets queues#senders restores tables',

@@ -63,6 +63,11 @@ export function path(...parts: string[]): string {
   return parts.map((part) => `/${encodeURIComponent(part)}`).join('');
 }
 
+const versions = new WeakMap<object, string>();
+
+/** The `ETag` with which an answer has come. */
+export const versionOf = (answer: object): string | undefined => versions.get(answer);
+
 interface RequestOptions {
   signal?: AbortSignal | undefined;
   headers?: Record<string, string>;
@@ -96,7 +101,10 @@ export async function request<T>(
   noteContact();
   if (response.ok) {
     onWarnings?.(response.headers.get('Warning')?.match(/(?<=299 - ")[^"]*/g) ?? []);
-    return (text === '' ? undefined : parseAnswer(text)) as T;
+    const answer = text === '' ? undefined : parseAnswer(text);
+    const version = response.headers.get('ETag');
+    if (version && answer instanceof Object) versions.set(answer, version);
+    return answer as T;
   }
   const failure = readFailure(response.status, text);
   // The second one: the password has changed.
@@ -120,15 +128,6 @@ export const get = <T>(
   signal?: AbortSignal,
   onWarnings?: RequestOptions['onWarnings'],
 ): Promise<T> => request<T>('GET', url, undefined, { signal, onWarnings });
-
-/** A form for a new object would have replaced one. */
-export const EXISTS = 'exists';
-
-/** `PUT` replaces an object without a word, so a form for a new one looks at the list first. */
-export async function refuseExisting(list: string, name: string): Promise<void> {
-  const all = await get<{ name: string }[]>(`${list}?columns=name`);
-  if (all.some((one) => one.name === name)) throw new RequestError(409, EXISTS, '');
-}
 
 /** The body of a response that has no end. */
 export async function openStream(

@@ -1,6 +1,7 @@
 // The pages that have a place in the menu.
 
 import type { IconName } from '../parts/Icon.svelte';
+import { session } from './session.svelte';
 import type { Word } from './words.svelte';
 
 interface Place {
@@ -13,7 +14,7 @@ interface Place {
   isFirst?: boolean;
 }
 
-export const NAVIGATION: readonly Place[] = [
+const NAVIGATION: readonly Place[] = [
   { word: 'page.overview', icon: 'overview', path: [], holds: [] },
   { word: 'page.topology', icon: 'topology', path: ['topology'], holds: ['topology'] },
   {
@@ -35,3 +36,12 @@ export const NAVIGATION: readonly Place[] = [
   { word: 'page.settings', icon: 'settings', path: ['settings'], holds: ['settings'] },
   { word: 'page.start', icon: 'code', path: ['start'], holds: ['start'], isFirst: true },
 ];
+
+/** Whether the user's tags admit it to the page at this address. */
+export function mayOpen([first = '', ...rest]: string[]): boolean {
+  if (['cluster', 'disk', 'memory'].includes(first)) return session.isMonitoring;
+  if (first === 'bridges') return session.isPolicymaker;
+  return session.isAdministrator || rest.length === 0 || !['users', 'vhosts'].includes(first);
+}
+
+export const places = (): Place[] => NAVIGATION.filter(({ path }) => mayOpen(path));

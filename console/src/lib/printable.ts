@@ -6,7 +6,18 @@ const HIDDEN = /(?![\t\n]|\r\n)[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u206
 
 const hex = (character: string): string => character.charCodeAt(0).toString(16);
 
-export const printable = (text: string): string => text.replace(HIDDEN, (one) => `\\u{${hex(one)}}`);
+const escaped = (character: string): string => `\\u{${hex(character)}}`;
+
+export const printable = (text: string): string => text.replace(HIDDEN, escaped);
+
+/** A name also shows the spaces that a browser would drop, and the characters that look like a space or like nothing. */
+export const printableName = (name: string): string =>
+  printable(name)
+    .replace(/[^\S ]|[\xad\u115f\u1160\u180e\u2800\u3164\uffa0]/g, escaped)
+    .replace(/^ +| +$| {2,}/g, (spaces) => '␣'.repeat(spaces.length));
+
+/** Elements that have a name, if they have only one text. */
+const NAMES = ':is(a, span, strong, th, td, li).name:not(.value), option';
 
 /** JSON that means the same, and has no hidden character. */
 export const printableJson = (value: unknown): string =>
@@ -16,7 +27,8 @@ function makePrintable(root: Node): void {
   const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
   for (let node: Node | null = root; node; node = texts.nextNode()) {
     if (!(node instanceof Text)) continue;
-    const shown = printable(node.data);
+    const isName = !node.previousSibling && !node.nextSibling && node.parentElement?.matches(NAMES);
+    const shown = (isName ? printableName : printable)(node.data);
     if (shown !== node.data) node.data = shown;
   }
 }

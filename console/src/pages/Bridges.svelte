@@ -7,7 +7,6 @@
   import { live } from '../lib/live.svelte';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
-  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import BridgeEnd from '../parts/BridgeEnd.svelte';
   import BridgeFault from '../parts/BridgeFault.svelte';
@@ -21,23 +20,19 @@
   import Title from '../parts/Title.svelte';
 
   const list = new Listing('name');
-  const rows = live(async (signal) =>
-    session.isPolicymaker ? get<Page<BridgeRow>>(`/troika/bridges?${list.parameters()}`, signal) : undefined,
-  );
+  const rows = live((signal) => get<Page<BridgeRow>>(`/troika/bridges?${list.parameters()}`, signal));
   let isAdding = $state(false);
 </script>
 
 <Title title={t('page.bridges')}>
   {#snippet actions()}
-    {#if session.isPolicymaker}
-      <button class="primary" onclick={() => (isAdding = true)}>
-        <Icon name="plus" />
-        {t('bridge.add')}
-      </button>
-    {/if}
+    <button class="primary" onclick={() => (isAdding = true)}>
+      <Icon name="plus" />
+      {t('bridge.add')}
+    </button>
   {/snippet}
 </Title>
-<p class="lead">{t(session.isPolicymaker ? 'bridges.about' : 'bridges.hidden')}</p>
+<p class="lead">{t('bridges.about')}</p>
 
 <Failure error={rows.error} />
 {#if rows.data}

@@ -9,6 +9,7 @@
   import { type Channel, clientName, type Connection, type Consumer, protocolName } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import State from '../parts/ConnectionState.svelte';
   import Consumers from '../parts/Consumers.svelte';
@@ -62,7 +63,12 @@
 >
   {#snippet about()}<span class="name">{name}</span>{/snippet}
   {#snippet actions()}
-    <button class="danger" onclick={() => (isClosing = true)}>{t('connection.close')}</button>
+    {#if session.isAdministrator || connection.data?.user === session.user?.name}<button
+        class="danger"
+        onclick={() => (isClosing = true)}
+      >
+        {t('connection.close')}
+      </button>{/if}
   {/snippet}
 </Title>
 

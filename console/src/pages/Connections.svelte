@@ -33,9 +33,10 @@
       <table>
         <thead>
           <tr>
-            <SortHeader {list} field="name" label={t('client')} />
+            <SortHeader {list} field="client" label={t('client')} />
             <SortHeader {list} field="protocol" label={t('protocol')} class="wide" />
             <SortHeader {list} field="user" label={t('user')} />
+            <SortHeader {list} field="vhost" label={t('vhost')} />
             <SortHeader {list} field="node" label={t('nodes.node')} class="wide" />
             <SortHeader {list} field="state" label={t('state')} />
             <SortHeader {list} field="channels" label={t('channels')} isNumber class="wide" />
@@ -56,6 +57,7 @@
                 {#if row.ssl}<Icon name="lock" label={row.ssl_protocol ?? 'TLS'} />{/if}
               </td>
               <td class="name">{row.user}{row.backend ? ` (${row.backend})` : ''}</td>
+              <td class="name">{row.vhost ?? '–'}</td>
               <td class="name wide">{row.node}</td>
               <td><State state={row.state} /></td>
               <td class="number wide">{count(row.protocol.startsWith('AMQP') ? row.channels : undefined)}</td>

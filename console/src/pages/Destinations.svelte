@@ -5,7 +5,8 @@
   import { age, count, rate } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
-  import { type Destination, type Kind, pageOf, typeOf, type Vhost } from '../lib/objects';
+  import { type Destination, type Kind, pageOf, typeOf } from '../lib/objects';
+  import { ownVhosts } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -26,7 +27,8 @@
   const hasBuiltIn = $derived(route.query.get('built_in') === 'true');
   let isDeclaring = $state(false);
 
-  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhosts = live((signal) => ownVhosts(signal));
+  const configurable = live((signal) => ownVhosts(signal, 'configure'));
   const rows = live((signal) => {
     const within = vhost ? path(vhost) : '';
     const parameters = list.parameters({ kind, built_in: String(hasBuiltIn) });
@@ -37,7 +39,10 @@
 
 <Title title={t('page.destinations')}>
   {#snippet actions()}
-    <button class="primary" onclick={() => (isDeclaring = true)}><Icon name="plus" /> {t('declare')}</button>
+    {#if configurable.data?.length}<button class="primary" onclick={() => (isDeclaring = true)}>
+        <Icon name="plus" />
+        {t('declare')}
+      </button>{/if}
   {/snippet}
 </Title>
 
@@ -127,7 +132,7 @@
 {/if}
 
 {#if isDeclaring}
-  <Declare vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']} onclose={() => (isDeclaring = false)} />
+  <Declare vhosts={configurable.data?.map(({ name }) => name) ?? []} onclose={() => (isDeclaring = false)} />
 {/if}
 
 <style>

@@ -4,6 +4,7 @@
   import { rate } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import { type Binding, type Exchange } from '../lib/objects';
+  import { rightsFor } from '../lib/rights';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Bind from '../parts/Bind.svelte';
@@ -19,6 +20,7 @@
   /** The default exchange is `amq.default` here. */
   const { vhost, name }: { vhost: string; name: string } = $props();
   const url = `/exchanges${path(vhost, name)}`;
+  const may = rightsFor(vhost, 'exchange', name);
   const isBuiltIn = name.startsWith('amq.');
   const isDefault = name === 'amq.default';
 
@@ -56,9 +58,11 @@
     <a class="button" href={to(['messages'], { view: 'explain', vhost, exchange: isDefault ? '' : name })}>
       {t('messages.explain')}
     </a>
-    {#if !isDefault}<a class="button" href={to(['tail', vhost, 'exchange', name])}>{t('tail')}</a>{/if}
-    <button onclick={() => (dialog = 'publish')}>{t('publish')}</button>
-    {#if !isBuiltIn}
+    {#if !isDefault && may('read')}<a class="button" href={to(['tail', vhost, 'exchange', name])}>
+        {t('tail')}
+      </a>{/if}
+    {#if may('write')}<button onclick={() => (dialog = 'publish')}>{t('publish')}</button>{/if}
+    {#if !isBuiltIn && may('configure')}
       <button class="danger" onclick={() => (dialog = 'delete')}>{t('delete')}</button>
     {/if}
   {/snippet}
@@ -70,19 +74,21 @@
   <section>
     <header class="section">
       <h2>{t('exchange.outgoing')}</h2>
-      {#if !isDefault}<button onclick={() => (dialog = 'outgoing')}>{t('binding.add')}</button>{/if}
+      {#if !isDefault && may('read')}<button onclick={() => (dialog = 'outgoing')}>
+          {t('binding.add')}
+        </button>{/if}
     </header>
     {#if outgoing.data?.length === 0}<p class="none">{t('exchange.outgoing.none')}</p>{/if}
-    <BindingMap bindings={outgoing.data ?? []} onremoved={reloadBindings} />
+    <BindingMap mayRemove={may('read')} bindings={outgoing.data ?? []} onremoved={reloadBindings} />
   </section>
   {#if !isDefault}
     <section>
       <header class="section">
         <h2>{t('exchange.incoming')}</h2>
-        <button onclick={() => (dialog = 'incoming')}>{t('binding.incoming')}</button>
+        {#if may('write')}<button onclick={() => (dialog = 'incoming')}>{t('binding.incoming')}</button>{/if}
       </header>
       {#if incoming.data?.length === 0}<p class="none">{t('exchange.incoming.none')}</p>{/if}
-      <BindingMap bindings={incoming.data ?? []} onremoved={reloadBindings} />
+      <BindingMap mayRemove={may('write')} bindings={incoming.data ?? []} onremoved={reloadBindings} />
     </section>
   {/if}
   <section>

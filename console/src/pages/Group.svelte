@@ -5,6 +5,7 @@
   import { age, count, rate } from '../lib/format';
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
+  import { rightsFor } from '../lib/rights';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import ChangeGroup from '../parts/ChangeGroup.svelte';
@@ -21,6 +22,7 @@
 
   const { vhost, name }: { vhost: string; name: string } = $props();
   const url = `/troika/groups${path(vhost, name)}`;
+  const may = rightsFor(vhost, 'group', name);
   let dialog = $state<'change' | 'reset' | 'delete' | undefined>();
   const close = () => (dialog = undefined);
   const group = live((signal) => get<RatedGroup>(`${url}?${range(600, 5)}`, signal));
@@ -33,12 +35,16 @@
   {/snippet}
   {#snippet actions()}
     <a class="button" href={to(['topology'], { vhost, focus: `group:${name}` })}>{t('page.topology')}</a>
-    <Pause {url} isPaused={group.data?.group.paused} ondone={() => group.reload()} />
-    <button onclick={() => (dialog = 'change')} disabled={!group.data}>{t('change')}</button>
-    <button onclick={() => (dialog = 'reset')} disabled={!group.data?.topics.length}>
-      {t('group.reset')}
-    </button>
-    <button class="danger" onclick={() => (dialog = 'delete')} disabled={!group.data}>{t('delete')}</button>
+    {#if may('configure')}
+      <Pause {url} isPaused={group.data?.group.paused} ondone={() => group.reload()} />
+      <button onclick={() => (dialog = 'change')} disabled={!group.data}>{t('change')}</button>
+    {/if}
+    {#if may('read')}<button onclick={() => (dialog = 'reset')} disabled={!group.data?.topics.length}>
+        {t('group.reset')}
+      </button>{/if}
+    {#if may('configure')}<button class="danger" onclick={() => (dialog = 'delete')} disabled={!group.data}>
+        {t('delete')}
+      </button>{/if}
   {/snippet}
 </Title>
 
@@ -87,14 +93,8 @@
   </section>
 {/if}
 
-{#if dialog === 'change'}
-  <ChangeGroup
-    {vhost}
-    {name}
-    present={group.data?.group.retries ?? null}
-    onclose={close}
-    ondone={() => group.reload()}
-  />
+{#if dialog === 'change' && group.data}
+  <ChangeGroup {vhost} {name} shown={group.data} onclose={close} ondone={() => group.reload()} />
 {:else if dialog === 'reset'}
   <ResetGroup
     {vhost}

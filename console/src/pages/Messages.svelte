@@ -17,7 +17,8 @@
     type TopicRange,
     type TransferOrder,
   } from '../lib/messages';
-  import type { Destination, Vhost } from '../lib/objects';
+  import type { Destination } from '../lib/objects';
+  import { ownVhosts } from '../lib/rights';
   import { change, route } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Explain from '../parts/Explain.svelte';
@@ -35,7 +36,7 @@
   const isTimeline = $derived(route.query.get('view') === 'timeline');
   const isFinding = $derived(!isExplaining && !isScheduled && !isTimeline);
 
-  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhosts = live((signal) => ownVhosts(signal));
   const given = (name: string) => route.query.get(name) ?? '';
   const ofAddress = () => ({
     vhost: given('vhost') || '/',

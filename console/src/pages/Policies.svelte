@@ -2,18 +2,20 @@
 <script lang="ts">
   import { get, path, request } from '../lib/api';
   import { live } from '../lib/live.svelte';
-  import type { Policy, Vhost } from '../lib/objects';
+  import type { Policy } from '../lib/objects';
+  import { ownVhosts } from '../lib/rights';
   import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
+  import Current from '../parts/Current.svelte';
   import EditPolicy from '../parts/EditPolicy.svelte';
   import Failure from '../parts/Failure.svelte';
   import Icon from '../parts/Icon.svelte';
   import SettingValue from '../parts/SettingValue.svelte';
   import Title from '../parts/Title.svelte';
 
-  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhosts = live((signal) => ownVhosts(signal));
   const ofUsers = live((signal) => get<Policy[]>('/policies', signal));
   const ofOperators = live((signal) => get<Policy[]>('/operator-policies', signal));
 
@@ -50,7 +52,6 @@
             <tr>
               <th scope="row">
                 <span class="name">{policy.name}</span> <small class="name">{policy.vhost}</small>
-                <code class="name narrow-only">{policy.pattern}</code>
               </th>
               <td class="wide"><code class="name">{policy.pattern}</code></td>
               <td class="wide">{policy['apply-to']}</td>
@@ -108,13 +109,19 @@
 {/if}
 
 {#if edited}
-  <EditPolicy
-    vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']}
-    policy={edited.policy}
-    isOperator={edited.isOperator}
-    onclose={() => (edited = undefined)}
-    ondone={reload}
-  />
+  {const { isOperator, policy: row } = edited}
+  {const onclose = () => (edited = undefined)}
+  <Current url={row && urlOf({ isOperator, policy: row })} {onclose}>
+    {#snippet children(policy: Policy | undefined)}
+      <EditPolicy
+        vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']}
+        {policy}
+        {isOperator}
+        {onclose}
+        ondone={reload}
+      />
+    {/snippet}
+  </Current>
 {/if}
 {#if deleted}
   {const { policy } = $derived(deleted)}

@@ -7,6 +7,7 @@
   import type { Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import { type Binding, type Destination, kindOfQueue, subscriptionOf, typeOf } from '../lib/objects';
+  import { rightsFor } from '../lib/rights';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Bind from '../parts/Bind.svelte';
@@ -29,6 +30,8 @@
 
   const { vhost, name }: { vhost: string; name: string } = $props();
   const url = `/queues${path(vhost, name)}`;
+  const may = rightsFor(vhost, 'queue', name);
+  const mayByName = rightsFor(vhost, 'exchange', 'amq.default');
   const SELECTORS_MAX = 5;
   const subscription = subscriptionOf(name);
 
@@ -114,13 +117,25 @@
   {/snippet}
   {#snippet actions()}
     <a class="button" href={to(['topology'], { vhost, focus: `queue:${name}` })}>{t('page.topology')}</a>
-    <a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>
-    <a class="button" href={to(['tail', vhost, 'queue', name])}>{t('tail')}</a>
-    <button onclick={() => (dialog = 'publish')}>{t('publish')}</button>
-    <Pause url="/troika{url}" isPaused={paused.data} ondone={() => paused.reload()} />
-    <button onclick={() => (dialog = 'move')}>{t('move')}</button>
-    <button onclick={() => (dialog = 'purge')}>{t('purge')}</button>
-    <button class="danger" onclick={() => (dialog = 'delete')}>{t('delete')}</button>
+    {#if may('read')}
+      <a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>
+      <a class="button" href={to(['tail', vhost, 'queue', name])}>{t('tail')}</a>
+    {/if}
+    {#if mayByName('write')}<button onclick={() => (dialog = 'publish')}>{t('publish')}</button>{/if}
+    {#if may('configure')}<Pause
+        url="/troika{url}"
+        isPaused={paused.data}
+        ondone={() => paused.reload()}
+      />{/if}
+    {#if may('read')}
+      {#if may('write') || mayByName('write')}<button onclick={() => (dialog = 'move')}>
+          {t('move')}
+        </button>{/if}
+      <button onclick={() => (dialog = 'purge')}>{t('purge')}</button>
+    {/if}
+    {#if may('configure')}<button class="danger" onclick={() => (dialog = 'delete')}>
+        {t('delete')}
+      </button>{/if}
   {/snippet}
 </Title>
 
@@ -174,9 +189,9 @@
   <section>
     <header class="section">
       <h2>{t('bindings')}</h2>
-      <button onclick={() => (dialog = 'bind')}>{t('binding.add')}</button>
+      {#if may('write')}<button onclick={() => (dialog = 'bind')}>{t('binding.add')}</button>{/if}
     </header>
-    <BindingMap bindings={bindings.data ?? []} onremoved={() => bindings.reload()} />
+    <BindingMap mayRemove={may('write')} bindings={bindings.data ?? []} onremoved={() => bindings.reload()} />
   </section>
 
   <section>
@@ -184,9 +199,11 @@
     <Consumers consumers={data.consumer_details ?? []} none={t('consumers.none')} />
   </section>
 
-  <OnDemand load={() => import('../parts/QueueHistory.svelte')}>
-    {#snippet children(QueueHistory)}<QueueHistory {vhost} {name} />{/snippet}
-  </OnDemand>
+  {#if may('read')}
+    <OnDemand load={() => import('../parts/QueueHistory.svelte')}>
+      {#snippet children(QueueHistory)}<QueueHistory {vhost} {name} />{/snippet}
+    </OnDemand>
+  {/if}
 
   {#if stream.data}
     <StreamClients {...stream.data} />

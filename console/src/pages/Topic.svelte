@@ -6,6 +6,7 @@
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import { kindOfQueue, typeOf } from '../lib/objects';
+  import { rightsFor } from '../lib/rights';
   import { go, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -26,6 +27,8 @@
   const close = () => (dialog = undefined);
   const topic = live((signal) => get<RatedTopic>(`${url}?${range(600, 5)}`, signal));
   const isRocketmq = $derived(topic.data?.topic.protocol === 'RocketMQ');
+  const [ofRocketmq, ofJms] = [rightsFor(vhost, 'topic', name), rightsFor(vhost, 'exchange', JMS_TOPICS)];
+  const may = $derived(isRocketmq ? ofRocketmq : ofJms);
 </script>
 
 <Title title={name} parent={{ label: t('page.destinations'), href: to(['queues'], { kind: 'topic' }) }}>
@@ -41,10 +44,16 @@
     >
       {t('page.topology')}
     </a>
-    {#if isRocketmq}<a class="button" href={to(['messages'], { vhost, queue: name })}>{t('browse')}</a>{/if}
-    <a class="button" href={to(['tail', vhost, isRocketmq ? 'topic' : 'jms-topic', name])}>{t('tail')}</a>
-    <button onclick={() => (dialog = 'publish')} disabled={!topic.data}>{t('publish')}</button>
-    {#if isRocketmq}
+    {#if isRocketmq && may('read')}<a class="button" href={to(['messages'], { vhost, queue: name })}>
+        {t('browse')}
+      </a>{/if}
+    {#if may('read')}<a class="button" href={to(['tail', vhost, isRocketmq ? 'topic' : 'jms-topic', name])}>
+        {t('tail')}
+      </a>{/if}
+    {#if may('write')}<button onclick={() => (dialog = 'publish')} disabled={!topic.data}>
+        {t('publish')}
+      </button>{/if}
+    {#if isRocketmq && may('configure')}
       <button onclick={() => (dialog = 'change')}>{t('change')}</button>
       <button class="danger" onclick={() => (dialog = 'delete')}>{t('delete')}</button>
     {/if}
@@ -162,14 +171,8 @@
 {#if dialog === 'publish'}
   {const target = $derived(isRocketmq ? { exchange: name } : { exchange: JMS_TOPICS, routingKey: name })}
   <Publish {vhost} {...target} onclose={close} ondone={() => topic.reload()} />
-{:else if dialog === 'change'}
-  <ChangeTopic
-    {vhost}
-    {name}
-    queues={topic.data?.partitions.length ?? 0}
-    onclose={close}
-    ondone={() => topic.reload()}
-  />
+{:else if dialog === 'change' && topic.data}
+  <ChangeTopic {vhost} {name} shown={topic.data} onclose={close} ondone={() => topic.reload()} />
 {:else if dialog === 'delete'}
   <Confirm
     {vhost}

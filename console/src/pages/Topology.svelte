@@ -3,7 +3,7 @@
   import type { FlowGraph, FlowNode } from '../lib/answers';
   import { get, path } from '../lib/api';
   import { live } from '../lib/live.svelte';
-  import type { Vhost } from '../lib/objects';
+  import { ownVhosts } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -19,9 +19,7 @@
   const MEASURING_MS = 1200;
 
   const given = (key: string) => route.query.get(key) ?? '';
-  const vhosts = live(async (signal) =>
-    (await get<Vhost[]>('/vhosts?columns=name', signal)).map(({ name }) => name),
-  );
+  const vhosts = live(async (signal) => (await ownVhosts(signal)).map(({ name }) => name));
   const vhost = $derived(given('vhost') || (vhosts.data?.includes('/') ? '/' : vhosts.data?.[0]));
   const name = $derived(given('name'));
   /** A search takes the place of the focus. */
@@ -98,6 +96,7 @@
     <ul class="legend plain">
       <li><span class="line flowing"></span>{t('topology.legend.flowing')}</li>
       <li><span class="line"></span>{t('topology.legend.idle')}</li>
+      <li><span class="line alternate"></span>{t('topology.legend.alternate')}</li>
       <li><span class="line dead"></span>{t('page.dead_letters')}</li>
       <li><span class="backlog">42</span>{t('chart.backlog')}</li>
       <li class="help">{t('topology.help')}</li>
@@ -134,6 +133,9 @@
   }
   .flowing {
     border-top: 3px dotted var(--accent);
+  }
+  .alternate {
+    border-top: 2px dashed var(--warning);
   }
   .dead {
     border-top: 1px dashed var(--bad);

@@ -8,6 +8,7 @@
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from '../parts/Confirm.svelte';
+  import Current from '../parts/Current.svelte';
   import EditPermission from '../parts/EditPermission.svelte';
   import EditUser from '../parts/EditUser.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -103,13 +104,13 @@
 {/if}
 
 {#if edited !== undefined}
-  <EditPermission
-    user={name}
-    vhost={edited}
-    permission={of(edited)}
-    onclose={() => (edited = undefined)}
-    ondone={() => permissions.reload()}
-  />
+  {const vhost = edited}
+  {const onclose = () => (edited = undefined)}
+  <Current url={of(vhost) && `/permissions${path(vhost, name)}`} {onclose}>
+    {#snippet children(permission: Permission | undefined)}
+      <EditPermission user={name} {vhost} {permission} {onclose} ondone={() => permissions.reload()} />
+    {/snippet}
+  </Current>
 {/if}
 {#if dialog === 'change' && user.data}
   <EditUser user={user.data} onclose={close} ondone={() => user.reload()} />

@@ -14,11 +14,7 @@
 
   const { name }: { name: string } = $props();
   const url = `/vhosts${path(name)}`;
-  // Only the list has the messages.
-  const vhost = live(async (signal) => {
-    const all = await get<Vhost[]>('/vhosts', signal);
-    return all.find((vhost) => vhost.name === name) ?? get<Vhost>(url, signal);
-  });
+  const vhost = live((signal) => get<Vhost>(url, signal));
   const permissions = live((signal) => get<Permission[]>(`${url}/permissions`, signal));
   const residents = live(async (signal) => {
     const users = await get<UserRow[]>('/users?columns=name,home', signal);

@@ -72,7 +72,7 @@
         <span>{t('kind.exchange')}</span>
         <select bind:value={source}>
           {#each sources ?? [{ name: source, type: '' }] as { name, type } (name)}
-            <option value={name}>{name} {type && `(${type})`}</option>
+            <option value={name}>{name}{type && ` (${type})`}</option>
           {/each}
         </select>
       </label>

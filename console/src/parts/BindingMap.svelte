@@ -3,8 +3,9 @@
   each line. A list of links, so that it can be read aloud.
 -->
 <script lang="ts">
-  import { path, request } from '../lib/api';
-  import { exchangeName, type Binding } from '../lib/objects';
+  import { get, path, request } from '../lib/api';
+  import { live } from '../lib/live.svelte';
+  import { exchangeName, type Binding, type Exchange } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
@@ -12,9 +13,10 @@
 
   interface Props {
     bindings: Binding[];
+    mayRemove: boolean;
     onremoved: () => void;
   }
-  const { bindings, onremoved }: Props = $props();
+  const { bindings, mayRemove, onremoved }: Props = $props();
   const SHOWN_MAX = 100;
   let removed = $state.raw<Binding | undefined>();
 
@@ -31,6 +33,15 @@
     const extra = Object.keys(given).length > 0 ? JSON.stringify(given) : '';
     return [routing_key, extra].filter(Boolean).join(' ');
   }
+
+  /** What an empty key means depends on the type of its exchange. */
+  const vhost = $derived(bindings.find((binding) => key(binding) === '')?.vhost);
+  const exchanges = live(async (signal) =>
+    vhost === undefined ? [] : get<Exchange[]>(`/exchanges${path(vhost)}?columns=name,type`, signal),
+  );
+  const comparesKeys = (source: string) =>
+    !exchanges.data?.length ||
+    exchanges.data.some(({ name, type }) => name === source && /direct|topic|delayed/.test(type));
 
   function unbind({ vhost, source, destination, destination_type, properties_key }: Binding) {
     const kind = destination_type === 'queue' ? 'q' : 'e';
@@ -49,7 +60,11 @@
       <ul class="lines">
         {#each lines as binding, at (at)}
           <li>
-            <span class="key"><span class="name">{key(binding) || t('binding.any')}</span></span>
+            <span class="key">
+              <span class="name">
+                {key(binding) || t(comparesKeys(source) ? 'binding.empty' : 'binding.any')}
+              </span>
+            </span>
             <a
               class="node"
               href={to([
@@ -61,7 +76,7 @@
               <KindMark kind={binding.destination_type} />
               <span class="name">{binding.destination}</span>
             </a>
-            {#if source !== ''}
+            {#if source !== '' && mayRemove}
               <button type="button" class="quiet" onclick={() => (removed = binding)}>
                 {t('binding.remove')}
               </button>

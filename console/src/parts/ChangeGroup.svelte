@@ -1,8 +1,10 @@
 <!-- Changes how often a consumer group gets a failed message again. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, request } from '../lib/api';
+  import type { RatedGroup } from '../lib/answers';
+  import { path } from '../lib/api';
   import { notify } from '../lib/notices.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -10,18 +12,20 @@
   interface Props {
     vhost: string;
     name: string;
-    present: number | null;
+    shown: RatedGroup;
     onclose: () => void;
     ondone: () => void;
   }
-  const { vhost, name, present, onclose, ondone }: Props = $props();
+  const { vhost, name, shown, onclose, ondone }: Props = $props();
   const action = new Action();
-  let retries = $state(present);
+  /** A group that only its members have named is not stored yet. */
+  const seen = shown.group.retries === null ? undefined : shown;
+  let retries = $state(shown.group.retries);
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
     const url = `/troika/groups${path(vhost, name)}`;
-    if (!(await action.run(() => request('PUT', url, { retries })))) return;
+    if (!(await action.run(() => save(url, { retries }, seen)))) return;
     notify(t('saved'));
     onclose();
     ondone();

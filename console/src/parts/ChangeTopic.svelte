@@ -1,7 +1,9 @@
 <!-- Changes the number of queues of a RocketMQ topic. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, request } from '../lib/api';
+  import type { RatedTopic } from '../lib/answers';
+  import { path } from '../lib/api';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -9,11 +11,13 @@
   interface Props {
     vhost: string;
     name: string;
-    queues: number;
+    shown: RatedTopic;
     onclose: () => void;
     ondone: () => void;
   }
-  const { vhost, name, queues, onclose, ondone }: Props = $props();
+  const { vhost, name, shown, onclose, ondone }: Props = $props();
+  const seen = shown;
+  const queues = seen.partitions.length;
   const action = new Action();
   let wanted = $state(queues);
   let hidesMessages = $state(false);
@@ -21,8 +25,7 @@
   async function submit(event: SubmitEvent) {
     event.preventDefault();
     const url = `/troika/topics${path(vhost, name)}`;
-    if (!(await action.run(() => request('PUT', url, { queues: wanted, hide_messages: hidesMessages }))))
-      return;
+    if (!(await action.run(() => save(url, { queues: wanted, hide_messages: hidesMessages }, seen)))) return;
     onclose();
     ondone();
   }

@@ -1,9 +1,10 @@
 <!-- Creates a queue, an exchange, a topic or a consumer group, and shows it. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, request } from '../lib/api';
+  import { path } from '../lib/api';
   import { type Pair, readPairs } from '../lib/pairs';
   import { go } from '../lib/route.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -55,7 +56,6 @@
   let type = $state<DeclaredType | undefined>('classic');
   /** What RocketMQ gives a new topic. */
   let partitions = $state(8);
-  /** Without a number, a group that exists keeps its own. */
   let retries = $state<number | null>(null);
   let given = $state.raw<Pair[]>([]);
 
@@ -65,16 +65,15 @@
   }
 
   function declare(): Promise<unknown> {
-    if (what === 'topics')
-      return request('PUT', `/troika/topics${path(vhost, name)}`, { queues: partitions });
-    if (what === 'groups') return request('PUT', `/troika/groups${path(vhost, name)}`, { retries });
+    if (what === 'topics') return save(`/troika/topics${path(vhost, name)}`, { queues: partitions });
+    if (what === 'groups') return save(`/troika/groups${path(vhost, name)}`, { retries });
     const queueType = what === 'queues' ? { 'x-queue-type': type } : {};
     const declaration = {
       durable: true,
       ...(what === 'exchanges' && { type }),
       arguments: { ...readPairs(given), ...queueType },
     };
-    return request('PUT', `/${what}${path(vhost, name)}`, declaration);
+    return save(`/${what}${path(vhost, name)}`, declaration);
   }
 
   async function submit(event: SubmitEvent) {

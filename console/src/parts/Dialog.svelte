@@ -2,6 +2,7 @@
 <script lang="ts">
   import type { Snippet } from 'svelte';
 
+  import { showModal } from '../lib/focus';
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
@@ -17,7 +18,7 @@
   const id = $props.id();
 
   function open(dialog: HTMLDialogElement) {
-    dialog.showModal();
+    showModal(dialog);
     dialog.querySelector<HTMLElement>('input, textarea, select')?.focus();
   }
 </script>

@@ -3,8 +3,8 @@
   import { untrack } from 'svelte';
 
   import { Action } from '../lib/action.svelte';
-  import type { BridgeKind, BridgeRow, PeerTestRow, RabbitVhostTotals } from '../lib/answers';
-  import { get, path, refuseExisting, request } from '../lib/api';
+  import type { BridgeKind, BridgeRow, PeerTestRow } from '../lib/answers';
+  import { path, request } from '../lib/api';
   import {
     changed,
     isDefinition,
@@ -17,7 +17,9 @@
   import { urlOf } from '../lib/bridges';
   import { parseExactly } from '../lib/json';
   import { live } from '../lib/live.svelte';
+  import { ownVhosts } from '../lib/rights';
   import { go } from '../lib/route.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import BridgeOptions from './bridge/BridgeOptions.svelte';
   import PeerFields from './bridge/PeerFields.svelte';
@@ -46,9 +48,7 @@
   const SIDES = ['src', 'dest'] as const;
 
   const [saving, testing] = [new Action(), new Action()];
-  const vhosts = live(async (signal) =>
-    (await get<RabbitVhostTotals[]>('/vhosts?columns=name', signal)).map(({ name }) => name),
-  );
+  const vhosts = live(async (signal) => (await ownVhosts(signal)).map(({ name }) => name));
   let form = $state<HTMLFormElement>();
   let name = $state(given?.name ?? '');
   let vhost = $state(given?.vhost ?? '/');
@@ -109,11 +109,7 @@
   async function submit(event: SubmitEvent) {
     event.preventDefault();
     testing.error = undefined;
-    const isDone = await saving.run(async () => {
-      if (!given) await refuseExisting(`/parameters${path(kind, vhost)}`, name);
-      await request('PUT', `/parameters${path(kind, vhost, name)}`, { value });
-    });
-    if (!isDone) return;
+    if (!(await saving.run(() => save(`/parameters${path(kind, vhost, name)}`, { value }, given)))) return;
     onclose();
     ondone?.();
     if (!given) go(['bridges', vhost, kind, name]);

@@ -3,6 +3,7 @@
   import { Action } from '../lib/action.svelte';
   import { path, request } from '../lib/api';
   import type { Permission } from '../lib/objects';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Dialog from './Dialog.svelte';
@@ -33,7 +34,7 @@
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
-    if (await action.run(() => request('PUT', url, patterns))) finish();
+    if (await action.run(() => save(url, patterns, permission))) finish();
   }
 </script>
 

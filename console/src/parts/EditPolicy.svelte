@@ -2,9 +2,10 @@
 <script lang="ts">
   import type { PolicyPreview as Matches } from '../lib/answers';
   import { Action } from '../lib/action.svelte';
-  import { path, refuseExisting, request, RequestError } from '../lib/api';
+  import { path, request, RequestError } from '../lib/api';
   import type { Policy } from '../lib/objects';
   import { type Pair, readPairs, toPairs } from '../lib/pairs';
+  import { save } from '../lib/saving';
   import { t, translated } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -88,12 +89,8 @@
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
-    const list = `/${isOperator ? 'operator-policies' : 'policies'}${path(vhost)}`;
-    const isDone = await action.run(async () => {
-      if (!policy) await refuseExisting(list, name);
-      await request('PUT', list + path(name), definition);
-    });
-    if (!isDone) return;
+    const url = `/${isOperator ? 'operator-policies' : 'policies'}${path(vhost, name)}`;
+    if (!(await action.run(() => save(url, definition, policy)))) return;
     onclose();
     ondone();
   }

@@ -1,10 +1,11 @@
 <!-- Creates a user, or changes the tags, the home and the password of one. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { get, path, refuseExisting, request } from '../lib/api';
+  import { get, path } from '../lib/api';
   import { live } from '../lib/live.svelte';
   import type { UserRow, Vhost } from '../lib/objects';
   import { go } from '../lib/route.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -14,8 +15,12 @@
     onclose: () => void;
     ondone?: () => void;
   }
-  const { user, onclose, ondone }: Props = $props();
+  const { user: shown, onclose, ondone }: Props = $props();
+  /** As it was when the form was opened. */
+  const user = shown;
   const TAGS = ['administrator', 'monitoring', 'policymaker', 'management'] as const;
+  /** In a login over HTTP, the first colon ends the name. */
+  const NAME = String.raw`(?!\s)[^:]*[^:\s]`;
   const action = new Action();
   let name = $state(user?.name ?? '');
   let password = $state('');
@@ -35,11 +40,7 @@
     // Tags that have no checkbox stay, too, and all keep their order.
     const kept = user?.tags.filter((tag) => !isKnown(tag) || tags.includes(tag)) ?? [];
     const change = { tags: [...new Set([...kept, ...tags])], ...secret, ...(home !== oldHome && { home }) };
-    const isDone = await action.run(async () => {
-      if (!user) await refuseExisting('/users', name);
-      await request('PUT', `/users${path(name)}`, change);
-    });
-    if (!isDone) return;
+    if (!(await action.run(() => save(`/users${path(name)}`, change, user)))) return;
     onclose();
     ondone?.();
     if (!user) go(['users', name]);
@@ -51,7 +52,15 @@
     <Failure error={action.error} />
     {#if !user}
       <label>
-        <span>{t('name')}</span><input bind:value={name} required autocomplete="off" spellcheck="false" />
+        <span>{t('name')}</span>
+        <input
+          bind:value={name}
+          required
+          pattern={NAME}
+          title={t('user.name.about')}
+          autocomplete="off"
+          spellcheck="false"
+        />
       </label>
     {/if}
     <label>

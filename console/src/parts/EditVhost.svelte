@@ -1,9 +1,10 @@
 <!-- Creates a virtual host, or changes one. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, refuseExisting, request } from '../lib/api';
+  import { path } from '../lib/api';
   import type { Vhost } from '../lib/objects';
   import { go } from '../lib/route.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Dialog from './Dialog.svelte';
   import Failure from './Failure.svelte';
@@ -13,7 +14,9 @@
     onclose: () => void;
     ondone?: () => void;
   }
-  const { vhost, onclose, ondone }: Props = $props();
+  const { vhost: shown, onclose, ondone }: Props = $props();
+  /** As it was when the form was opened. */
+  const vhost = shown;
   const action = new Action();
   let name = $state(vhost?.name ?? '');
   let description = $state(vhost?.description ?? '');
@@ -22,11 +25,7 @@
   async function submit(event: SubmitEvent) {
     event.preventDefault();
     const change = { description, default_queue_type: queueType };
-    const isDone = await action.run(async () => {
-      if (!vhost) await refuseExisting('/vhosts', name);
-      await request('PUT', `/vhosts${path(name)}`, change);
-    });
-    if (!isDone) return;
+    if (!(await action.run(() => save(`/vhosts${path(name)}`, change, vhost)))) return;
     onclose();
     ondone?.();
     if (!vhost) go(['vhosts', name]);

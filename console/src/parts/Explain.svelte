@@ -9,6 +9,7 @@
   import { exchangeName } from '../lib/objects';
   import { type Pair, readPairs } from '../lib/pairs';
   import { change, route, to } from '../lib/route.svelte';
+  import { session } from '../lib/session.svelte';
   import { t, translated } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
@@ -91,13 +92,15 @@
       <span>{t('explain.selector')}</span>
       <input bind:value={asked.selector} placeholder={t('optional')} spellcheck="false" />
     </label>
-    <label>
-      <span>{t('explain.user')}</span><input
-        bind:value={asked.user}
-        placeholder={t('optional')}
-        spellcheck="false"
-      />
-    </label>
+    {#if session.isAdministrator}
+      <label>
+        <span>{t('explain.user')}</span><input
+          bind:value={asked.user}
+          placeholder={t('optional')}
+          spellcheck="false"
+        />
+      </label>
+    {/if}
     <button class="primary" disabled={asking.isRunning}>{t('explain')}</button>
   </div>
   <details>

@@ -3,7 +3,6 @@
   import {
     BODY_CUT,
     DOTS_AS_NAME,
-    EXISTS,
     type RequestError,
     RESULT_UNKNOWN,
     SIGN_ON_REFUSED,
@@ -21,7 +20,9 @@
   const WORDS: Record<string, Word> = {
     [UNREACHABLE]: 'error.unreachable',
     [RESULT_UNKNOWN]: 'error.result_unknown',
-    [EXISTS]: 'error.exists',
+    exists: 'error.exists',
+    changed: 'error.changed',
+    deleted: 'error.deleted',
     [SIGN_ON_REFUSED]: 'sign_on.failed',
     session_ended: 'error.session_ended',
     not_authorized: 'error.wrong_login',
@@ -36,6 +37,7 @@
   const word = $derived(error && (WORDS[error.code] ?? 'error.refused'));
   /** The code says as much as these texts. */
   const PLAIN = ['Not Found', 'Not_Authorized', ''];
+  const CONFLICTS = ['exists', 'changed', 'deleted'];
 </script>
 
 {#if error && word}
@@ -43,7 +45,9 @@
     <Icon name="warning" />
     <span>
       {t(word)}
-      {#if !PLAIN.includes(error.reason)}<q>{translated(error.reason)}</q>{/if}
+      {#if !PLAIN.includes(error.reason) && !CONFLICTS.includes(error.code)}<q>
+          {translated(error.reason)}
+        </q>{/if}
       {#if error.code === UNAVAILABLE && session.isMonitoring && route.path[0] !== 'cluster'}
         <a href={to(['cluster'])}>{t('cluster.see')}</a>
       {/if}

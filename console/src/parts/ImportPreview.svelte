@@ -8,12 +8,22 @@
 <script lang="ts">
   import { count } from '../lib/format';
   import { scrollsByKeys } from '../lib/scrolling';
+  import { session } from '../lib/session.svelte';
   import { t, translated } from '../lib/words.svelte';
+  import FieldChanges from './FieldChanges.svelte';
   import Icon from './Icon.svelte';
 
   const { preview }: { preview: Preview } = $props();
+  const own = $derived(
+    preview.objects.find(
+      ({ category, name, fields }) => category === 'users' && name === session.user?.name && fields,
+    ),
+  );
 </script>
 
+{#if own?.fields?.some(({ field }) => field === 'password_hash')}
+  <p class="verdict warning" role="note">{t('definitions.own_password')}</p>
+{/if}
 <dl class="figures">
   {#each OUTCOMES as outcome (outcome)}
     <div>
@@ -33,10 +43,11 @@
           <th scope="col">{t('type')}</th>
           <th scope="col" class="wide">{t('vhost')}</th>
           <th scope="col">{t('outcome')}</th>
+          <th scope="col">{t('plan.values')}</th>
         </tr>
       </thead>
       <tbody>
-        {#each preview.objects as { outcome, category, vhost, name, reason }, at (at)}
+        {#each preview.objects as { outcome, category, vhost, name, reason, fields = [] }, at (at)}
           <tr>
             <th scope="row">
               <span class="name">{name || '–'}</span>
@@ -48,6 +59,7 @@
               {#if reason}<Icon name="warning" />{/if}
               {t(`outcome.${outcome}`)}
             </td>
+            <td><FieldChanges {fields} /></td>
           </tr>
         {/each}
       </tbody>

@@ -1,8 +1,9 @@
 <!-- Limits of a user or a virtual host. An empty field is no limit. -->
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
-  import { path, request } from '../lib/api';
+  import { path, request, RequestError } from '../lib/api';
   import { notify } from '../lib/notices.svelte';
+  import { onlyIf } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
 
@@ -11,31 +12,38 @@
     /** Those besides the publish rates, which users and virtual hosts both have. */
     own: readonly ('max-connections' | 'max-channels' | 'max-queues' | 'max-stored-bytes')[];
     values: Record<string, number>;
-    ondone: () => void;
+    ondone: () => Promise<void>;
   }
   const { url, own, values, ondone }: Props = $props();
   const names = [...own, 'max-publish-rate', 'max-publish-bytes-rate'] as const;
   const action = new Action();
-  /** RabbitMQ's tools set -1 for no limit. */
-  const limits = Object.fromEntries(Object.entries(values).filter(([, value]) => value >= 0));
-  const typed = $state(Object.fromEntries(names.map((name) => [name, limits[name]])));
   /** What the fields began with. A limit that somebody else has changed since then stays. */
-  const read: Record<string, number | undefined> = { ...limits };
+  let read: Record<string, number | undefined> = { ...values };
+  /** RabbitMQ's tools set -1 for no limit. */
+  const limitOf = (name: string) => ((read[name] ?? -1) < 0 ? undefined : read[name]);
+  const fields = () => Object.fromEntries(names.map((name) => [name, limitOf(name)]));
+  let typed = $state(fields());
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
-    const changed = names.filter((name) => (typed[name] ?? undefined) !== read[name]);
+    const changed = names.filter((name) => (typed[name] ?? undefined) !== limitOf(name));
     const isDone = await action.run(async () => {
       for (const name of changed) {
-        const value = typed[name];
-        if (value == null) await request('DELETE', url + path(name));
-        else await request('PUT', url + path(name), { value });
-        read[name] = value ?? undefined;
+        const value = typed[name] ?? undefined;
+        // The version of a limit is its value.
+        const headers = onlyIf(name in read ? `"${read[name]}"` : undefined);
+        if (value === undefined) await request('DELETE', url + path(name), undefined, { headers });
+        else await request('PUT', url + path(name), { value }, { headers });
+        if (value === undefined) delete read[name];
+        else read[name] = value;
       }
     });
-    if (!isDone) return;
-    notify(t('saved'));
-    ondone();
+    if (isDone) notify(t('saved'));
+    else if (action.error?.status === 412) action.error = new RequestError(412, 'changed', '');
+    else return;
+    await ondone();
+    read = { ...values };
+    typed = fields();
   }
 </script>
 

@@ -7,6 +7,7 @@
   import { live } from '../lib/live.svelte';
   import { isOwn, type Member, type Node } from '../lib/objects';
   import { to } from '../lib/route.svelte';
+  import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
   import MemberRole from './MemberRole.svelte';
@@ -37,7 +38,7 @@
 {/snippet}
 
 {#if cluster.data || (cluster.data === null && measured.length > 0)}
-  <section class={['scroll', { stale: cluster.isStale }]} aria-label={t('nodes')}>
+  <section class={['scroll', { stale: cluster.isStale }]} aria-label={t('nodes')} {@attach scrollsByKeys}>
     <table>
       <thead>
         <tr>

@@ -7,6 +7,7 @@
   import { t, translated } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
+  import FieldChanges from './FieldChanges.svelte';
 
   interface Props {
     url: string;
@@ -37,7 +38,6 @@
   ]);
 
   const isChange = (step: PlanStep) => ['create', 'change', 'remove'].includes(step.action);
-  const shown = (value: unknown) => (value === null ? '–' : JSON.stringify(value));
   /** Reasons have numbers of messages, which change all the time. */
   const effect = (of?: DefinitionsPlan) => JSON.stringify(of?.steps.map((step) => ({ ...step, reason: '' })));
 
@@ -114,11 +114,7 @@
                 </small>
               </th>
               <td style:--name-width="40rem">
-                {#each step.fields as change, at (at)}
-                  <div class="name">
-                    <code>{change.field}: {shown(change.old)} → {shown(change.new)}</code>
-                  </div>
-                {/each}
+                <FieldChanges fields={step.fields} />
                 {#if step.reason}<div class="name none">{translated(step.reason)}</div>{/if}
               </td>
             </tr>

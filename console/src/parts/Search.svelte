@@ -1,6 +1,7 @@
 <!-- Finds any object by its name. `/` or Ctrl K opens it; the arrow keys choose. -->
 <script lang="ts">
   import { get } from '../lib/api';
+  import { showModal } from '../lib/focus';
   import type { Page } from '../lib/listing';
   import {
     clientName,
@@ -11,7 +12,7 @@
     type UserRow,
     type Vhost,
   } from '../lib/objects';
-  import { NAVIGATION } from '../lib/navigation';
+  import { places } from '../lib/navigation';
   import { to } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
@@ -35,9 +36,9 @@
   let dialog = $state<HTMLDialogElement>();
 
   const pages = $derived<Found[]>(
-    NAVIGATION.map(({ word, icon, path }) => ({ icon, label: t(word), detail: '', href: to(path) })).filter(
-      ({ label }) => label.toLowerCase().includes(text.toLowerCase()),
-    ),
+    places()
+      .map(({ word, icon, path }) => ({ icon, label: t(word), detail: '', href: to(path) }))
+      .filter(({ label }) => label.toLowerCase().includes(text.toLowerCase())),
   );
   const found = $derived([...objects, ...pages]);
 
@@ -112,7 +113,7 @@
 
   function open(element: HTMLDialogElement) {
     dialog = element;
-    element.showModal();
+    showModal(element);
   }
 
   function key(event: KeyboardEvent) {

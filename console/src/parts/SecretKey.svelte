@@ -5,6 +5,7 @@
   import { get, path, request } from '../lib/api';
   import { live } from '../lib/live.svelte';
   import { notify } from '../lib/notices.svelte';
+  import { save } from '../lib/saving';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
@@ -18,7 +19,8 @@
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
-    if (!(await action.run(() => request('PUT', url, { secret_key: typed })))) return;
+    if (!(await action.run(() => save(url, { secret_key: typed }, key.data?.is_set ? key.data : undefined))))
+      return;
     typed = '';
     notify(t('saved'));
     await key.reload();

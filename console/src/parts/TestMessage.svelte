@@ -2,12 +2,14 @@
 <script lang="ts">
   import { Action } from '../lib/action.svelte';
   import { path, request } from '../lib/api';
+  import { rightIn } from '../lib/rights';
   import { go } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
   import Icon from './Icon.svelte';
 
   const [VHOST, QUEUE] = ['/', 'hello'];
+  const mayDeclare = rightIn('configure');
   const action = new Action();
 
   async function send() {
@@ -25,9 +27,11 @@
   }
 </script>
 
-<section>
-  <h2>{t('start.test')}</h2>
-  <p>{t('start.test.about', { queue: QUEUE })}</p>
-  <Failure error={action.error} />
-  <button onclick={send} disabled={action.isRunning}><Icon name="message" /> {t('start.test.send')}</button>
-</section>
+{#if mayDeclare(VHOST)}
+  <section>
+    <h2>{t('start.test')}</h2>
+    <p>{t('start.test.about', { queue: QUEUE })}</p>
+    <Failure error={action.error} />
+    <button onclick={send} disabled={action.isRunning}><Icon name="message" /> {t('start.test.send')}</button>
+  </section>
+{/if}

@@ -4,7 +4,7 @@
   import { change, route } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
 
-  const { vhosts = [] }: { vhosts: Vhost[] | undefined } = $props();
+  const { vhosts = [] }: { vhosts: Pick<Vhost, 'name'>[] | undefined } = $props();
 </script>
 
 {#if vhosts.length > 1}

@@ -87,6 +87,7 @@ export const en = {
   'page.cluster': 'Cluster',
   'page.start': 'Connect a client',
   'page.settings': 'Server',
+  'page.forbidden': 'Your user lacks the tag that this page needs.',
   'page.unknown': 'Page not found.',
 
   // Errors
@@ -101,6 +102,9 @@ export const en = {
   'error.wrong_login': 'Wrong user name or password.',
   'error.not_permitted': 'You do not have permission to do this.',
   'error.no_object': 'This object does not exist. It may have been deleted.',
+  'error.changed':
+    'Somebody has changed this meanwhile, so your change was not saved. Look at the present values, and make it again.',
+  'error.deleted': 'Somebody has deleted this meanwhile, so your change was not saved.',
   'error.exists': 'This name is taken. Choose another one, or edit the existing object.',
   'error.unavailable': 'The server cannot do this right now.',
   'error.refused': 'The server refused the request.',
@@ -397,6 +401,7 @@ export const en = {
   'topology.folded': ['one more', '{count} more'],
   'topology.to': 'To: {names}',
   'topology.legend.flowing': 'Messages flow',
+  'topology.legend.alternate': 'Alternate exchange',
   'topology.legend.idle': 'Idle, or not counted',
   'topology.help': 'Choose a card to follow its messages. Arrow keys move between cards.',
   'topology.measuring': 'Publishers appear when they send while this page is open.',
@@ -477,6 +482,7 @@ export const en = {
   'binding.incoming': 'Bind to an exchange',
   'binding.to_queue': 'To queue',
   'binding.to_exchange': 'To exchange',
+  'binding.empty': 'empty key',
   'binding.any': 'any key',
   'binding.remove': 'Remove',
   'binding.remove.title': 'Remove this binding?',
@@ -751,6 +757,7 @@ export const en = {
   'scheduled.cancel.loss': 'The message for {name} will be lost, with all its repetitions.',
   'scheduled.cancelled': 'The delivery was cancelled',
   'dead_letters.about': 'Messages that were rejected, expired, or failed too often.',
+  'dead_letters.none.readable': 'There are no dead letters in the queues that you may read.',
   'dead_letters.none': 'There are no dead letters.',
   'dead_letters.from': 'Failed in',
   'dead_letters.in': 'Kept in',
@@ -900,6 +907,7 @@ export const en = {
   'tag.policymaker': 'changes policies',
   'tag.management': 'uses the console for its own virtual hosts',
   'password.new': 'New password (leave empty to keep it)',
+  'user.name.about': 'A user name has no colon, and no space at its ends.',
   'user.add': 'New user',
   'user.explain': 'Check publish access',
   'user.change': 'Edit user',
@@ -978,7 +986,6 @@ export const en = {
   // Policies
   'bridges.about':
     'A bridge moves messages between this broker and others. By default, a message leaves its source after the target has confirmed it.',
-  'bridges.hidden': 'Only administrators and policymakers see the bridges.',
   'bridges.empty': 'There are no bridges.',
   'bridge.add': 'New bridge',
   'bridge.change': 'Edit bridge',
@@ -1474,7 +1481,11 @@ export const en = {
   'change.refused': 'Refused:',
   'log.filter': 'Filter by text',
   'definitions.about':
-    "Users, virtual hosts, queues, exchanges, topics, groups and policies in one file, in RabbitMQ's format. An import creates what is missing. Applying a file also changes what differs, and can remove what the file lacks. Both show first what they would do.",
+    "Users, virtual hosts, queues, exchanges, topics, groups and policies in one file, in RabbitMQ's format. An import creates what is missing, and overwrites users, passwords, permissions and policies. Applying a file also changes queues, exchanges and topics, and can remove what the file lacks. Both show first what they would do.",
+  'definitions.lacks':
+    'The file has no messages, offsets, RocketMQ SecretKeys, passwords of bridges or server settings. A backup has all but the settings.',
+  'definitions.own_password':
+    'This import changes your own password. It ends your session, and you will need the password of the file to log in.',
   'definitions.export': 'Export',
   'definitions.import': 'Import a file',
   'definitions.preview': 'What the import of {name} would do',

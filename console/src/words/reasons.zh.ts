@@ -897,6 +897,9 @@ export const reasons: Record<string, string> = {
   'its group is held': '它的消费者组暂不删除',
   'it belongs to a migration': '它属于一次迁移',
   'the administrator who applies a file must stay one': '应用文件的管理员必须仍是管理员',
+  'the administrator who applies a file must keep a password': '应用文件的管理员必须保留密码',
+  'no administrator could log in afterwards; add another one first':
+    '此后将没有管理员可以登录；请先添加另一个管理员',
   'the last administrator must stay one': '最后一个管理员必须仍是管理员',
   'the user also has a permission in "{}", which the file does not name; change a shared user by command, or in a file without virtual hosts':
     '该用户在文件未列出的“{1}”中也有权限；请用命令或不含虚拟主机的文件修改共用的用户',

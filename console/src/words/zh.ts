@@ -89,6 +89,7 @@ export const zh: Record<keyof typeof en, string> = {
   'page.cluster': '集群',
   'page.start': '接入客户端',
   'page.settings': '服务器',
+  'page.forbidden': '你的用户没有访问此页面所需的标签。',
   'page.unknown': '没有此地址对应的页面。',
 
   // Errors
@@ -101,6 +102,8 @@ export const zh: Record<keyof typeof en, string> = {
   'error.wrong_login': '用户名或密码错误。',
   'error.not_permitted': '您没有执行此操作的权限。',
   'error.no_object': '该对象不存在或已被删除。',
+  'error.changed': '此对象在此期间已被他人修改，因此你的更改没有保存。请查看当前的值，然后重新更改。',
+  'error.deleted': '此对象在此期间已被他人删除，因此你的更改没有保存。',
   'error.exists': '该名称已被使用。请换一个名称，或修改已有的对象。',
   'error.unavailable': '服务器暂时无法执行此操作。',
   'error.refused': '服务器拒绝了该请求。',
@@ -345,6 +348,7 @@ export const zh: Record<keyof typeof en, string> = {
   'topology.folded': '另有 {count} 个',
   'topology.to': '发往：{names}',
   'topology.legend.flowing': '有消息流动',
+  'topology.legend.alternate': '备用交换机',
   'topology.legend.idle': '空闲或未统计',
   'topology.help': '选择卡片可查看其消息的来龙去脉；方向键可在卡片间移动。',
   'topology.measuring': '本页打开期间发送消息的生产者会显示在图中。',
@@ -416,6 +420,7 @@ export const zh: Record<keyof typeof en, string> = {
   'binding.incoming': '绑定到交换机',
   'binding.to_queue': '目标队列',
   'binding.to_exchange': '目标交换机',
+  'binding.empty': '空键',
   'binding.any': '任意键',
   'binding.remove': '移除',
   'binding.remove.title': '移除此绑定？',
@@ -679,6 +684,7 @@ export const zh: Record<keyof typeof en, string> = {
   'scheduled.cancel.loss': '发往 {name} 的消息及其所有重复投递都将丢失。',
   'scheduled.cancelled': '已取消投递',
   'dead_letters.about': '被拒绝、已过期或多次失败的消息。',
+  'dead_letters.none.readable': '你有权读取的队列中没有死信。',
   'dead_letters.none': '没有死信。',
   'dead_letters.from': '失败位置',
   'dead_letters.in': '存放位置',
@@ -812,6 +818,7 @@ export const zh: Record<keyof typeof en, string> = {
   'tag.policymaker': '可修改策略',
   'tag.management': '可在控制台管理自己的虚拟主机',
   'password.new': '新密码（如需更改）',
+  'user.name.about': '用户名不能包含冒号，首尾不能有空格。',
   'user.add': '新建用户',
   'user.explain': '检查发送权限',
   'user.change': '修改用户',
@@ -883,7 +890,6 @@ export const zh: Record<keyof typeof en, string> = {
 
   // Policies
   'bridges.about': '桥接在本 Broker 与其他 Broker 之间搬运消息。默认情况下，目标确认之后，消息才会离开源。',
-  'bridges.hidden': '只有管理员和 policymaker 可以查看桥接。',
   'bridges.empty': '还没有桥接。',
   'bridge.add': '新建桥接',
   'bridge.change': '编辑桥接',
@@ -1342,7 +1348,10 @@ export const zh: Record<keyof typeof en, string> = {
   'change.refused': '被拒绝：',
   'log.filter': '按文本筛选',
   'definitions.about':
-    '把用户、虚拟主机、队列、交换机、主题、消费者组和策略保存在一个文件中，使用 RabbitMQ 的格式。导入会创建缺少的对象。应用文件还会更改不一致的对象，并可删除文件里没有的对象。两者都会先显示将产生的变化。',
+    '把用户、虚拟主机、队列、交换机、主题、消费者组和策略保存在一个文件中，使用 RabbitMQ 的格式。导入会创建缺少的对象，并覆盖用户、密码、权限和策略。应用文件还会更改队列、交换机和主题，并可删除文件里没有的对象。两者都会先显示将产生的变化。',
+  'definitions.lacks':
+    '该文件不包含消息、消费位点、RocketMQ 的 SecretKey、桥接的密码和服务配置。除服务配置外，这些内容都包含在备份中。',
+  'definitions.own_password': '此次导入会更改你自己的密码。你的会话将结束，之后需要用文件中的密码登录。',
   'definitions.export': '导出',
   'definitions.import': '导入文件',
   'definitions.preview': '导入 {name} 会产生的变化',

@@ -4,7 +4,7 @@
   import { get, path } from '../../lib/api';
   import { Listing, type Page } from '../../lib/listing';
   import { live } from '../../lib/live.svelte';
-  import type { Vhost } from '../../lib/objects';
+  import { ownVhosts } from '../../lib/rights';
   import { route } from '../../lib/route.svelte';
   import { scrollsByKeys } from '../../lib/scrolling';
   import { t, translated } from '../../lib/words.svelte';
@@ -21,7 +21,7 @@
     if (way === 'broker') return 'change.broker';
     return way === 'operator' ? 'change.operator' : 'change.first_use';
   };
-  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhosts = live((signal) => ownVhosts(signal));
   const vhost = $derived(route.query.get('vhost'));
   const url = $derived(`/troika/changes${vhost ? path(vhost) : ''}`);
   let warnings = $state.raw<string[]>([]);

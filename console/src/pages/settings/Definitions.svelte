@@ -2,10 +2,10 @@
 <script lang="ts">
   import type { ImportPreview as Preview } from '../../lib/answers';
   import { Action } from '../../lib/action.svelte';
-  import { get, path, request } from '../../lib/api';
+  import { path, request } from '../../lib/api';
   import { live } from '../../lib/live.svelte';
   import { notify } from '../../lib/notices.svelte';
-  import type { Vhost } from '../../lib/objects';
+  import { ownVhosts } from '../../lib/rights';
   import { session } from '../../lib/session.svelte';
   import { t } from '../../lib/words.svelte';
   import Failure from '../../parts/Failure.svelte';
@@ -13,7 +13,7 @@
   import ImportPreview from '../../parts/ImportPreview.svelte';
   import Plan from '../../parts/Plan.svelte';
 
-  const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
+  const vhosts = live((signal) => ownVhosts(signal));
   const reading = new Action();
   const importing = new Action();
   let file = $state.raw<{ name: string; definitions: Blob; use: 'import' | 'apply' } | undefined>();
@@ -72,6 +72,7 @@
 
 <section>
   <p>{t('definitions.about')}</p>
+  <p class="none">{t('definitions.lacks')}</p>
   <div class="buttons start">
     {#if session.isAdministrator}
       <a class="button" href="api/definitions?download=definitions.json" download>

@@ -100,7 +100,14 @@
         <path d="M0 0L8 4L0 8z" />
       </marker>
       {#each picture.wires as { edge, path, isBack } (`${edge.from}\n${edge.to}`)}
-        <g class={{ dead: edge.is_dead_letter, flowing: edge.rate, dim: lit && !lit.has(edge) }}>
+        <g
+          class={{
+            dead: edge.is_dead_letter,
+            alternate: edge.is_alternate,
+            flowing: edge.rate,
+            dim: lit && !lit.has(edge),
+          }}
+        >
           <path d={path} stroke-width={thickness(edge)} marker-end={isBack ? `url(#${id})` : undefined} />
           {#if edge.rate}<path
               class="dots"
@@ -184,6 +191,10 @@
   }
   .flowing {
     stroke: color-mix(in srgb, var(--accent) 34%, transparent);
+  }
+  .alternate {
+    stroke: var(--warning);
+    stroke-dasharray: 10 3;
   }
   .dead {
     stroke: var(--bad);
