@@ -39,6 +39,8 @@ const QUOTE_WORDS = 3;
 const QUOTE_SCORE = 0.5;
 
 const IPV4 = /\b\d+(\.\d+){3}\b/g;
+/** How a question begins. These words are rare in the manual, so they would outweigh its subject. */
+const QUESTION = /^(how (to|(do|can) (i|you|we))|what is|如何|怎么样?|怎样|什么是) ?(?=.)/;
 const HAN = /\p{Script=Han}/u;
 
 /**
@@ -46,7 +48,9 @@ const HAN = /\p{Script=Han}/u;
  * @param {string} query in lower case
  */
 function split(query) {
-  const words = query.match(/\p{Script=Han}+|-*[a-z0-9][\w-]*/gu) ?? [];
+  // The manual's titles have the nouns.
+  const joined = query.replace(/\b(back up|fail over)\b/g, (verb) => verb.replace(' ', ''));
+  const words = joined.match(/\p{Script=Han}+|-*[a-z0-9][\w-]*/gu) ?? [];
   const terms = words.flatMap((word) => {
     if (!HAN.test(word)) return [word.replace(/(?<=^[a-z]{3,}[^s])s$/, '')];
     return word.length < 3 ? [word] : [...word.slice(1)].map((_, at) => word.slice(at, at + 2));
@@ -185,7 +189,7 @@ function excerpt(blocks, terms, phrase) {
  * @returns {Hit[]}
  */
 function rankAmong(all, query) {
-  const phrase = query.toLowerCase().trim().replace(/\s+/g, ' ');
+  const phrase = query.toLowerCase().trim().replace(/\s+/g, ' ').replace(QUESTION, '');
   const words = wordsOf(phrase).slice(0, PASTED_WORDS_MAX);
   const isPasted = words.length >= PASTED_WORDS_MIN;
   // The address in an error is the user's own, and its numbers would match by chance.
