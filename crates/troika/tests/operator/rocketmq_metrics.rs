@@ -8,6 +8,8 @@ use std::time::Instant;
 use remoting::client::RemotingClient;
 use remoting::{RequestCode as Code, Version};
 
+use crate::control::done;
+use crate::holding_consumer::listener;
 use crate::http;
 use crate::mq_scripts::{ScriptHome, own_address};
 use crate::waiting::{dial, until};
@@ -158,4 +160,33 @@ fn the_port_for_prometheus_has_the_series_and_values_of_apaches_broker() {
     until("the lag grows older", || {
         lag_age(&scrape((ip, 5557).into())) > lag_age(&text)
     });
+}
+
+#[test]
+fn a_lag_counts_the_queues_in_which_the_group_has_no_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = http::start(dir);
+    done(dir, "topic declare rows --queues 2");
+    let socket = dial(listener(dir, "remoting"));
+    let mut client = ConnectedClient(socket, RemotingClient::new(Version::V4_9_7));
+    for queue in [0, 0, 0, 1, 1, 1, 1, 1] {
+        let fields = format!("a=p b=rows c=TBW102 d=1 e={queue} f=0 g=1 h=0 i=");
+        client.ask(Code::SendMessageV2, &fields, b"x");
+    }
+    let commit = "consumerGroup=g topic=rows queueId=0 commitOffset=1";
+    done(dir, "group declare g");
+    client.ask(Code::UpdateConsumerOffset, commit, &[]);
+
+    let shown = || http::call(api, http::GUEST, "GET", "/troika/groups/%2F/g", "").json();
+    until("the lag has both queues", || shown()["group"]["lag"] == 7);
+    let unread = &shown()["offsets"][1];
+    assert!(
+        unread["consumer_offset"].is_null() && unread["lag"] == 5,
+        "{unread}"
+    );
+    let request = b"GET /metrics/rocketmq HTTP/1.0\r\n\r\n";
+    let text = http::send(listener(dir, "metrics"), request).body;
+    let is_lag = |line: &str| line.starts_with("rocketmq_group_diff{") && line.ends_with(" 7");
+    assert!(text.lines().any(is_lag), "{text}");
 }
