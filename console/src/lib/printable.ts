@@ -10,7 +10,7 @@ const escaped = (character: string): string => `\\u{${hex(character)}}`;
 
 export const printable = (text: string): string => text.replace(HIDDEN, escaped);
 
-/** A name also shows the spaces that a browser would drop, and the characters that look like a space or like nothing. */
+/** A name also shows the spaces that a browser would drop, and the characters that look like a space. */
 export const printableName = (name: string): string =>
   printable(name)
     .replace(/[^\S ]|[\xad\u115f\u1160\u180e\u2800\u3164\uffa0]/g, escaped)

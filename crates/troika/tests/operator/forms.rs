@@ -13,10 +13,16 @@ const OBJECTS: &str = r#"
 /users/ann - {"password":"a","tags":""} {"password":"a","tags":"monitoring"}
 /vhosts/v - {"description":"a"} {"description":"b"}
 /permissions/v/ann - {"configure":"","write":"","read":"a"} {"configure":"","write":"","read":"b"}
-/topic-permissions/v/ann /topic-permissions/v/ann/amq.topic {"exchange":"amq.topic","write":"","read":"a"} {"exchange":"amq.topic","write":"","read":"b"}
-/policies/v/p - {"pattern":"a","definition":{"max-length":1}} {"pattern":"a","definition":{"max-length":1,"expires":9000}}
+/topic-permissions/v/ann /topic-permissions/v/ann/amq.topic
+    {"exchange":"amq.topic","write":"","read":"a"}
+    {"exchange":"amq.topic","write":"","read":"b"}
+/policies/v/p -
+    {"pattern":"a","definition":{"max-length":1}}
+    {"pattern":"a","definition":{"max-length":1,"expires":9000}}
 /operator-policies/v/p - {"pattern":"a","definition":{"max-length":1}} {"pattern":"b","definition":{"max-length":1}}
-/parameters/federation-upstream/v/u /troika/bridges/v/federation-upstream/u {"value":{"uri":"amqp://","queue":"a"}} {"value":{"uri":"amqp://","queue":"b"}}
+/parameters/federation-upstream/v/u /troika/bridges/v/federation-upstream/u
+    {"value":{"uri":"amqp://","queue":"a"}}
+    {"value":{"uri":"amqp://","queue":"b"}}
 /troika/topics/%2F/t - {"queues":4} {"queues":8}
 /troika/groups/%2F/g - {"retries":1} {"retries":2}
 "#;
@@ -41,10 +47,8 @@ fn a_conditional_change_needs_a_free_name_or_the_version_that_was_read() {
     const NEW: &str = "If-None-Match: *";
     let dir = tempfile::tempdir().unwrap();
     let (_server, api) = start(dir.path());
-    for line in OBJECTS.trim().lines() {
-        let [path, shown, first, second] = line.split(' ').collect::<Vec<_>>()[..] else {
-            panic!("{line}");
-        };
+    let words = Vec::from_iter(OBJECTS.split_whitespace());
+    for &[path, shown, first, second] in words.as_chunks::<4>().0 {
         let read = || {
             let reply = call(
                 api,

@@ -384,9 +384,28 @@ fn by_subject() -> Vec<Case> {
     let guide = |page: &&'static str| Case::new(format!("guide {page}"), CaseKind::Guide(page));
     cases.extend(GUIDES.iter().map(guide));
     cases.extend(tokens::cases());
+    let reset = [
+        (
+            ProgramLanguage::Java,
+            "rocketmq.ResetInConsole",
+            "rocketmq-5.3",
+        ),
+        (ProgramLanguage::Node, "reset_console", ""),
+    ];
+    let reset = reset.map(|(language, program, set)| Program {
+        language,
+        program,
+        set,
+        arguments: Vec::new(),
+    });
+    cases.push(Case {
+        needs: &[ScenarioNeed::Tool(system::CHROMIUM)],
+        ..Case::new("reset_console", CaseKind::Program(reset.into()))
+    });
     // These run in a browser.
     for program in [
         "console",
+        "forms_console",
         "guides",
         "stomp_browser",
         "jms_console",

@@ -96,6 +96,7 @@ const SLOW: &[&str] = &[
     "never_lose queue options",
     "never_lose standby",
     "otel_traces",
+    "reset_console",
     "rocketmq.Migration rocketmq-5.3",
     "rocketmq_console",
     "token_provider",
