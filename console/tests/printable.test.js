@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { load } from './load.js';
 
-const { printable, printableJson } = await load('lib/printable');
+const { printable, printableJson, printableName } = await load('lib/printable');
 
 test('direction and control characters are shown', () => {
   assert.equal(printable('bill\u202efdp.exe'), 'bill\\u{202e}fdp.exe');
@@ -19,4 +19,10 @@ test('languages and lines stay as they are', () => {
   for (const text of ['订单', 'שלום', 'می\u200cخواهم', '👩\u200d💻', 'a\tb\r\nc\n']) {
     assert.equal(printable(text), text);
   }
+});
+
+test('two names that differ look different', () => {
+  const names = ['a b', 'a b ', ' a b', 'a  b', 'a\u00a0b', 'a\tb', 'a b\u3164', ' '];
+  const shown = ['a b', 'a b␣', '␣a b', 'a␣␣b', 'a\\u{a0}b', 'a\\u{9}b', 'a b\\u{3164}', '␣'];
+  assert.deepEqual(names.map(printableName), shown);
 });

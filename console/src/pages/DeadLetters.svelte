@@ -12,8 +12,10 @@
     type StoredMessage,
     type TransferOrder,
   } from '../lib/messages';
+  import { rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
   import Loading from '../parts/Loading.svelte';
@@ -31,6 +33,7 @@
 
   let looked = $state.raw<({ key: string } & FoundMessages) | undefined>();
   let order = $state.raw<TransferOrder | undefined>();
+  const mayWrite = rightIn('write');
   const looking = new Action();
 
   /** Those of RocketMQ are in a topic of their own. */
@@ -62,7 +65,7 @@
 {#if !rows.data && !rows.error}
   <Loading />
 {:else if rows.data?.length === 0}
-  <p class="empty">{t('dead_letters.none')}</p>
+  <p class="empty">{t(session.isAdministrator ? 'dead_letters.none' : 'dead_letters.none.readable')}</p>
 {:else if rows.data}
   <div class="scroll" {@attach scrollsByKeys}>
     <table>
@@ -101,9 +104,12 @@
               <button class="quiet" aria-expanded={looked?.key === keyOf(row)} onclick={() => toggle(row)}>
                 {t('look')}
               </button>
-              <button class="quiet" onclick={() => (order = { ...sourceOf(row), verb: 'retry' })}>
-                {t('retry')}
-              </button>
+              {#if mayWrite(row.vhost)}<button
+                  class="quiet"
+                  onclick={() => (order = { ...sourceOf(row), verb: 'retry' })}
+                >
+                  {t('retry')}
+                </button>{/if}
               {#if row.kind === 'queue'}
                 <button
                   class="quiet"

@@ -20,6 +20,7 @@
   import type { Destination } from '../lib/objects';
   import { ownVhosts } from '../lib/rights';
   import { change, route } from '../lib/route.svelte';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Explain from '../parts/Explain.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -170,9 +171,12 @@
   <button aria-pressed={isExplaining} onclick={() => change({ view: 'explain' })}>
     {t('messages.explain')}
   </button>
-  <button aria-pressed={isScheduled} onclick={() => change({ view: 'scheduled' })}>
-    {t('scheduled')}
-  </button>
+  {#if session.isAdministrator}<button
+      aria-pressed={isScheduled}
+      onclick={() => change({ view: 'scheduled' })}
+    >
+      {t('scheduled')}
+    </button>{/if}
 </div>
 
 {#if isExplaining}
@@ -194,7 +198,8 @@
           oninput={suggest}
           onfocus={suggest}
           onchange={placeChanged}
-          placeholder={t('messages.everywhere')}
+          required={!session.isAdministrator}
+          placeholder={session.isAdministrator ? t('messages.everywhere') : ''}
           spellcheck="false"
         />
         <datalist id="places">

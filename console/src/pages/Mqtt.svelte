@@ -5,6 +5,7 @@
   import { bytes, count, duration, exactTime } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { polled } from '../lib/live.svelte';
+  import { rightIn } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -37,11 +38,17 @@
   }, PAUSE_MS);
 
   let chosen = $state.raw<{ vhost: string; name: string; url: string } | undefined>();
+  const [mayConfigure, mayWrite] = [rightIn('configure'), rightIn('write')];
   const urlOf = (...parts: string[]) => `/troika/mqtt${path(view, ...parts)}`;
 </script>
 
 {#snippet deletion(vhost: string, name: string, url: string)}
-  <button class="quiet" onclick={() => (chosen = { vhost, name, url })}>{t('delete')}</button>
+  {#if (view === 'sessions' ? mayConfigure : mayWrite)(vhost)}<button
+      class="quiet"
+      onclick={() => (chosen = { vhost, name, url })}
+    >
+      {t('delete')}
+    </button>{/if}
 {/snippet}
 
 <Title title={t('page.mqtt')} />

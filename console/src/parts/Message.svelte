@@ -6,6 +6,7 @@
   import { jmsDestination, rocketmqValues, sendAgain, type StoredMessage, wholeBody } from '../lib/messages';
   import { notify } from '../lib/notices.svelte';
   import { exchangeName } from '../lib/objects';
+  import { rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
@@ -26,6 +27,7 @@
     url?: string;
   }
   const { message, vhost, queue, onretry, url }: Props = $props();
+  const mayWrite = rightIn('write');
   const body = $derived(bytesOf(message.payload, message.payload_encoding));
   let chosen = $state<BodyForm | undefined>();
   const forms = $derived(formsOf(body));
@@ -194,9 +196,9 @@
     >
       {t('download')}
     </button>
-    {#if onretry}
+    {#if onretry && mayWrite(vhost)}
       <button type="button" class="quiet" onclick={onretry}>{t('message.resend')}</button>
-    {:else if isInQueue}
+    {:else if isInQueue && mayWrite(vhost)}
       <button type="button" class="quiet" onclick={() => (isResending = true)}>
         {t('message.resend')}
       </button>

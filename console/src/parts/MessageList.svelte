@@ -3,6 +3,7 @@
   import { readable } from '../lib/body';
   import { bytes, count } from '../lib/format';
   import { asDeadLetter, type StoredMessage, type TransferOrder } from '../lib/messages';
+  import { rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -24,6 +25,7 @@
     hasPlaces?: boolean;
   }
   const { messages, vhost, queue, ontransfer, onopen, hasPlaces = false }: Props = $props();
+  const mayWrite = rightIn('write');
   const BEGINNING = 160;
   /** Then the columns have RocketMQ's words. */
   const isRocketmq = $derived(messages.length > 0 && messages.every(({ rocketmq }) => rocketmq));
@@ -78,7 +80,7 @@
     </label>
     {#if chosen.length > 0}
       {t('messages.chosen', { count: chosen.length })}
-      <button onclick={() => transferChosen(verb)}>{t(verb)}</button>
+      {#if mayWrite(vhost)}<button onclick={() => transferChosen(verb)}>{t(verb)}</button>{/if}
       {#if !isTopic}<button onclick={() => transferChosen('delete')}>{t('delete')}</button>{/if}
     {/if}
   </div>

@@ -5,6 +5,7 @@
   import { live } from '../lib/live.svelte';
   import type { FoundMessages, Selection, StoredMessage } from '../lib/messages';
   import { peekHistory, showHistory, timeOf } from '../lib/replays';
+  import { rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from './Failure.svelte';
@@ -16,6 +17,7 @@
   const { vhost, name }: { vhost: string; name: string } = $props();
   const LIMIT = 20;
   const ENDED_SHOWN = 3;
+  const mayWrite = rightIn('write');
   const history = live((signal) => showHistory(vhost, name, signal));
   const replays = $derived(
     (history.data?.replays ?? []).toReversed().filter(({ ended_ms }, at) => !ended_ms || at < ENDED_SHOWN),
@@ -53,7 +55,9 @@
   <section>
     <header class="section">
       <h2>{t('kept')}</h2>
-      {#if !data.absent}<button onclick={() => (isReplaying = true)}>{t('replay')}</button>{/if}
+      {#if !data.absent && mayWrite(vhost)}<button onclick={() => (isReplaying = true)}>
+          {t('replay')}
+        </button>{/if}
     </header>
     {#if data.absent === 'not_durable'}
       <p class="none">{t('kept.not_durable')}</p>

@@ -1,6 +1,6 @@
 <!-- The user confirms a loss by typing the name of the object. -->
 <script lang="ts">
-  import { printable } from '../lib/printable';
+  import { printableName } from '../lib/printable';
   import { t } from '../lib/words.svelte';
 
   let { name, isConfirmed = $bindable() }: { name: string; isConfirmed: boolean } = $props();
@@ -9,7 +9,7 @@
 <label>
   <span>{t('confirm.type')} <strong class="name">{name}</strong></span>
   <input
-    oninput={(event) => (isConfirmed = [name, printable(name)].includes(event.currentTarget.value))}
+    oninput={(event) => (isConfirmed = [name, printableName(name)].includes(event.currentTarget.value))}
     autocomplete="off"
     spellcheck="false"
   />
