@@ -42,7 +42,7 @@
             <th scope="col">{t('tags')}</th>
             <th scope="col">{t('vhosts')}</th>
             <th scope="col">{t('home')}</th>
-            <th scope="col" class="wide">{t('password')}</th>
+            <th scope="col">{t('password')}</th>
           </tr>
         </thead>
         <tbody>
@@ -59,7 +59,7 @@
                     {t('user.vhosts.none')}
                   </span>{/if}
               </td>
-              <td class="wide">{t(user.password_hash ? 'yes' : 'no')}</td>
+              <td>{t(user.password_hash ? 'yes' : 'no')}</td>
             </tr>
           {/each}
         </tbody>
@@ -81,9 +81,9 @@
       <thead>
         <tr>
           <th scope="col">{t('name')}</th>
-          <th scope="col" class="wide">{t('description')}</th>
+          <th scope="col">{t('description')}</th>
           <th scope="col" class="number">{t('messages')}</th>
-          <th scope="col" class="wide">{t('queue_type.default')}</th>
+          <th scope="col">{t('queue_type.default')}</th>
         </tr>
       </thead>
       <tbody>
@@ -96,9 +96,9 @@
                 <span class="name">{vhost.name}</span>
               {/if}
             </th>
-            <td class="wide name">{vhost.description || '–'}</td>
+            <td class="name">{vhost.description || '–'}</td>
             <td class="number">{count(vhost.messages)}</td>
-            <td class="wide">{vhost.default_queue_type}</td>
+            <td>{vhost.default_queue_type}</td>
           </tr>
         {/each}
       </tbody>

@@ -78,10 +78,10 @@
               <th scope="col">{t('bridge.source')}</th>
               <th scope="col">{t('bridge.target')}</th>
               <th scope="col">{t('state')}</th>
-              <th scope="col" class="number wide">{t('bridge.rate')}</th>
-              <th scope="col" class="number wide">{t('bridge.forwarded')}</th>
-              <th scope="col" class="number wide">{t('bridge.unconfirmed')}</th>
-              <th scope="col" class="number wide">{t('bridge.backlog')}</th>
+              <th scope="col" class="number">{t('bridge.rate')}</th>
+              <th scope="col" class="number">{t('bridge.forwarded')}</th>
+              <th scope="col" class="number">{t('bridge.unconfirmed')}</th>
+              <th scope="col" class="number">{t('bridge.backlog')}</th>
             </tr>
           </thead>
           <tbody>
@@ -100,10 +100,10 @@
                     <div><small>{t('bridge.next', { time: until(link.next_attempt_ms) })}</small></div>
                   {/if}
                 </td>
-                <td class="number wide">{rate(link.rate)}</td>
-                <td class="number wide">{count(link.forwarded)}</td>
-                <td class="number wide">{count(link.unconfirmed)}</td>
-                <td class="number wide">{count(link.backlog)}</td>
+                <td class="number">{rate(link.rate)}</td>
+                <td class="number">{count(link.forwarded)}</td>
+                <td class="number">{count(link.unconfirmed)}</td>
+                <td class="number">{count(link.backlog)}</td>
               </tr>
             {/each}
           </tbody>

@@ -45,12 +45,12 @@
         <thead>
           <tr>
             <SortHeader {list} field="name" label={t('name')} />
-            <th scope="col" class="wide">{t('bridge.source')}</th>
-            <th scope="col" class="wide">{t('bridge.target')}</th>
+            <th scope="col">{t('bridge.source')}</th>
+            <th scope="col">{t('bridge.target')}</th>
             <SortHeader {list} field="state" label={t('state')} />
             <SortHeader {list} field="rate" label={t('bridge.rate')} isNumber />
-            <SortHeader {list} field="forwarded" label={t('bridge.forwarded')} isNumber class="wide" />
-            <SortHeader {list} field="unconfirmed" label={t('bridge.unconfirmed')} isNumber class="wide" />
+            <SortHeader {list} field="forwarded" label={t('bridge.forwarded')} isNumber />
+            <SortHeader {list} field="unconfirmed" label={t('bridge.unconfirmed')} isNumber />
           </tr>
         </thead>
         <tbody>
@@ -61,20 +61,20 @@
                 <small>{t(`bridge.kind.${row.kind}`)} · <span class="name">{row.vhost}</span></small>
               </th>
               {#if row.links[0]}
-                <td class="wide"><BridgeEnd end={row.links[0].source} /></td>
-                <td class="wide">
+                <td><BridgeEnd end={row.links[0].source} /></td>
+                <td>
                   <BridgeEnd end={row.links[0].target} />
                   {#if row.links.length > 1}<small>
                       {t('bridge.links.more', { count: row.links.length - 1 })}
                     </small>{/if}
                 </td>
               {:else}
-                <td class="wide none" colspan="2">{t(`bridge.idle.${row.kind}`)}</td>
+                <td class="none" colspan="2">{t(`bridge.idle.${row.kind}`)}</td>
               {/if}
               <td><State state={row.state} /><BridgeFault of={row} /></td>
               <td class="number">{rate(row.rate)}</td>
-              <td class="number wide">{count(row.forwarded)}</td>
-              <td class="number wide">{count(row.unconfirmed)}</td>
+              <td class="number">{count(row.forwarded)}</td>
+              <td class="number">{count(row.unconfirmed)}</td>
             </tr>
           {/each}
         </tbody>

@@ -127,8 +127,8 @@
               <th scope="col" class="number">{t('rate.in')}</th>
               <th scope="col" class="number">{t('rate.out')}</th>
               <th scope="col" class="number">{t('unacknowledged')}</th>
-              <th scope="col" class="number wide">{t('unconfirmed')}</th>
-              <th scope="col" class="number wide">{t('consumers')}</th>
+              <th scope="col" class="number">{t('unconfirmed')}</th>
+              <th scope="col" class="number">{t('consumers')}</th>
             </tr>
           </thead>
           <tbody>
@@ -138,8 +138,8 @@
                 <td class="number">{rate(channel.message_stats?.publish_details?.rate)}</td>
                 <td class="number">{rate(channel.message_stats?.deliver_get_details?.rate)}</td>
                 <td class="number">{count(channel.messages_unacknowledged)}</td>
-                <td class="number wide">{count(channel.messages_unconfirmed)}</td>
-                <td class="number wide">{count(channel.consumer_count)}</td>
+                <td class="number">{count(channel.messages_unconfirmed)}</td>
+                <td class="number">{count(channel.consumer_count)}</td>
               </tr>
             {/each}
           </tbody>

@@ -34,15 +34,15 @@
         <thead>
           <tr>
             <SortHeader {list} field="client" label={t('client')} />
-            <SortHeader {list} field="protocol" label={t('protocol')} class="wide" />
+            <SortHeader {list} field="protocol" label={t('protocol')} />
             <SortHeader {list} field="user" label={t('user')} />
             <SortHeader {list} field="vhost" label={t('vhost')} />
-            <SortHeader {list} field="node" label={t('nodes.node')} class="wide" />
+            <SortHeader {list} field="node" label={t('nodes.node')} />
             <SortHeader {list} field="state" label={t('state')} />
-            <SortHeader {list} field="channels" label={t('channels')} isNumber class="wide" />
-            <SortHeader {list} field="recv_oct_details.rate" label={t('received')} isNumber class="wide" />
-            <SortHeader {list} field="send_oct_details.rate" label={t('sent')} isNumber class="wide" />
-            <SortHeader {list} field="connected_at" label={t('connected')} isNumber class="wide" />
+            <SortHeader {list} field="channels" label={t('channels')} isNumber />
+            <SortHeader {list} field="recv_oct_details.rate" label={t('received')} isNumber />
+            <SortHeader {list} field="send_oct_details.rate" label={t('sent')} isNumber />
+            <SortHeader {list} field="connected_at" label={t('connected')} isNumber />
           </tr>
         </thead>
         <tbody>
@@ -52,18 +52,18 @@
                 <a class="name" href={to(['connections', row.name])}>{clientName(row)}</a>
                 <small class="name">{row.peer_host}:{row.peer_port}</small>
               </th>
-              <td class="wide">
+              <td>
                 {protocolName(row)}
                 {#if row.ssl}<Icon name="lock" label={row.ssl_protocol ?? 'TLS'} />{/if}
               </td>
               <td class="name">{row.user}{row.backend ? ` (${row.backend})` : ''}</td>
               <td class="name">{row.vhost ?? '–'}</td>
-              <td class="name wide">{row.node}</td>
+              <td class="name">{row.node}</td>
               <td><State state={row.state} /></td>
-              <td class="number wide">{count(row.protocol.startsWith('AMQP') ? row.channels : undefined)}</td>
-              <td class="number wide">{bytes(row.recv_oct_details?.rate)}/s</td>
-              <td class="number wide">{bytes(row.send_oct_details?.rate)}/s</td>
-              <td class="number wide"><Time at={row.connected_at} /></td>
+              <td class="number">{count(row.protocol.startsWith('AMQP') ? row.channels : undefined)}</td>
+              <td class="number">{bytes(row.recv_oct_details?.rate)}/s</td>
+              <td class="number">{bytes(row.send_oct_details?.rate)}/s</td>
+              <td class="number"><Time at={row.connected_at} /></td>
             </tr>
           {/each}
         </tbody>

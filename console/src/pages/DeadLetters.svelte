@@ -74,8 +74,8 @@
           <th scope="col">{t('dead_letters.from')}</th>
           <th scope="col">{t('reason')}</th>
           <th scope="col" class="number">{t('messages')}</th>
-          <th scope="col" class="wide">{t('dead_letters.newest')}</th>
-          <th scope="col" class="wide">{t('dead_letters.in')}</th>
+          <th scope="col">{t('dead_letters.newest')}</th>
+          <th scope="col">{t('dead_letters.in')}</th>
           <th scope="col"><span class="hidden">{t('change')}</span></th>
         </tr>
       </thead>
@@ -94,8 +94,8 @@
             </th>
             <td>{t(`reason.${row.reason}`)}</td>
             <td class="number">{total}</td>
-            <td class="wide"><Time at={row.newest_ms} /></td>
-            <td class="wide">
+            <td><Time at={row.newest_ms} /></td>
+            <td>
               <a class="name" href={to([row.kind === 'topic' ? 'topics' : 'queues', row.vhost, row.queue])}>
                 {row.queue}
               </a>

@@ -82,21 +82,15 @@
         <thead>
           <tr>
             <SortHeader {list} field="name" label={t('name')} />
-            {#if hasVhosts}<SortHeader {list} field="vhost" label={t('vhost')} class="wide" />{/if}
-            <SortHeader {list} field="kind" label={t('type')} class="wide" />
+            {#if hasVhosts}<SortHeader {list} field="vhost" label={t('vhost')} />{/if}
+            <SortHeader {list} field="kind" label={t('type')} />
             <SortHeader {list} field="messages_ready" label={t('ready')} isNumber />
-            <SortHeader
-              {list}
-              field="messages_unacknowledged"
-              label={t('unacknowledged')}
-              isNumber
-              class="wide"
-            />
-            <SortHeader {list} field="lag" label={t('lag')} isNumber class="wide" />
-            <SortHeader {list} field="oldest_age_seconds" label={t('oldest.short')} isNumber class="wide" />
-            <SortHeader {list} field="consumers" label={t('consumers')} isNumber class="wide" />
+            <SortHeader {list} field="messages_unacknowledged" label={t('unacknowledged')} isNumber />
+            <SortHeader {list} field="lag" label={t('lag')} isNumber />
+            <SortHeader {list} field="oldest_age_seconds" label={t('oldest.short')} isNumber />
+            <SortHeader {list} field="consumers" label={t('consumers')} isNumber />
             <SortHeader {list} field="in_rate" label={t('rate.in')} isNumber />
-            <SortHeader {list} field="out_rate" label={t('rate.out')} isNumber class="wide" />
+            <SortHeader {list} field="out_rate" label={t('rate.out')} isNumber />
           </tr>
         </thead>
         <tbody>
@@ -109,19 +103,19 @@
                   {#if row.paused}<span class="badge">{t('paused')}</span>{/if}
                 </span>
               </th>
-              {#if hasVhosts}<td class="wide name">{row.vhost}</td>{/if}
-              <td class="wide type">{typeOf(row)}</td>
+              {#if hasVhosts}<td class="name">{row.vhost}</td>{/if}
+              <td class="type">{typeOf(row)}</td>
               {#if retains(row) && row.messages !== undefined}
                 <td class="number none">{t('retained.count', { count: row.messages })}</td>
               {:else}
                 <td class="number">{count(row.messages_ready ?? row.messages)}</td>
               {/if}
-              <td class="number wide">{count(row.messages_unacknowledged)}</td>
-              <td class="number wide">{count(row.lag)}</td>
-              <td class="number wide">{age(row.oldest_age_seconds)}</td>
-              <td class="number wide">{count(row.consumers)}</td>
+              <td class="number">{count(row.messages_unacknowledged)}</td>
+              <td class="number">{count(row.lag)}</td>
+              <td class="number">{age(row.oldest_age_seconds)}</td>
+              <td class="number">{count(row.consumers)}</td>
               <td class="number">{rate(row.in_rate)}</td>
-              <td class="number wide">{rate(row.out_rate)}</td>
+              <td class="number">{rate(row.out_rate)}</td>
             </tr>
           {/each}
         </tbody>

@@ -50,7 +50,7 @@
               class="number"
             >
               {t('disk.vhost.limit')}
-            </th><th scope="col" class="wide">{t('state')}</th>
+            </th><th scope="col">{t('state')}</th>
           </tr>
         </thead>
         <tbody>
@@ -60,7 +60,7 @@
                 class="number"
               >
                 {vhost.limit_bytes == null ? t('unlimited') : bytes(vhost.limit_bytes)}
-              </td><td class="wide">{t(vhost.is_full ? 'disk.vhost.full' : 'disk.vhost.ok')}</td>
+              </td><td>{t(vhost.is_full ? 'disk.vhost.full' : 'disk.vhost.ok')}</td>
             </tr>
           {/each}
         </tbody>

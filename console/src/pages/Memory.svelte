@@ -85,10 +85,7 @@
         <table>
           <thead>
             <tr>
-              <th scope="col">{t('connection')}</th><th scope="col">{t('user')}</th><th
-                scope="col"
-                class="wide"
-              >
+              <th scope="col">{t('connection')}</th><th scope="col">{t('user')}</th><th scope="col">
                 {t('vhost')}
               </th><th scope="col" class="number">{t('size')}</th>
             </tr>
@@ -97,7 +94,7 @@
             {#each holders.connections as row (row.id)}
               <tr>
                 <td>{row.protocol} {row.address || row.id}</td><td><Name text={row.user} /></td><td
-                  class="name wide"
+                  class="name"
                 >
                   {row.vhost ?? '–'}
                 </td><td class="number">{bytes(row.bytes)}</td>

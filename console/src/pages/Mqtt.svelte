@@ -78,8 +78,8 @@
           {#if view === 'sessions'}
             <th scope="col">{t('client')}</th>
             <th scope="col">{t('state')}</th>
-            <th scope="col" class="wide">{t('mqtt.expiry')}</th>
-            <th scope="col" class="number wide">{t('mqtt.subscriptions')}</th>
+            <th scope="col">{t('mqtt.expiry')}</th>
+            <th scope="col" class="number">{t('mqtt.subscriptions')}</th>
             <th scope="col" class="number">{t('ready')}</th>
           {:else if view === 'subscriptions'}
             <th scope="col">{t('mqtt.filter')}</th>
@@ -87,11 +87,11 @@
             <th scope="col" class="number">QoS</th>
           {:else}
             <th scope="col">{t('mqtt.topic')}</th>
-            <th scope="col" class="wide">{t('user')}</th>
-            <th scope="col" class="wide">{t('mqtt.expiry')}</th>
-            <th scope="col" class="number wide">{t('size')}</th>
+            <th scope="col">{t('user')}</th>
+            <th scope="col">{t('mqtt.expiry')}</th>
+            <th scope="col" class="number">{t('size')}</th>
           {/if}
-          <th scope="col" class="wide">{t('vhost')}</th>
+          <th scope="col">{t('vhost')}</th>
           <th scope="col"><span class="hidden">{t('change')}</span></th>
         </tr>
       </thead>
@@ -110,10 +110,10 @@
                   </a>
                 {:else}{t('mqtt.absent')}{/if}
               </td>
-              <td class="wide">{row.expiry_s == null ? t('mqtt.never') : duration(row.expiry_s * 1000)}</td>
-              <td class="number wide">{count(row.subscriptions)}</td>
+              <td>{row.expiry_s == null ? t('mqtt.never') : duration(row.expiry_s * 1000)}</td>
+              <td class="number">{count(row.subscriptions)}</td>
               <td class="number">{count(row.ready)}</td>
-              <td class="name wide">{row.vhost}</td>
+              <td class="name">{row.vhost}</td>
               <td class="actions">
                 {@render deletion(row.vhost, row.client_id, urlOf(row.vhost, row.client_id))}
               </td>
@@ -125,7 +125,7 @@
               <th scope="row" class="name">{row.filter}</th>
               <td><a class="name" href={to(['mqtt'], { name: row.client_id })}>{row.client_id}</a></td>
               <td class="number">{row.qos}</td>
-              <td class="name wide">{row.vhost}</td>
+              <td class="name">{row.vhost}</td>
               <td class="actions">
                 {@render deletion(row.vhost, row.filter, urlOf(row.vhost, row.client_id, row.filter))}
               </td>
@@ -136,10 +136,10 @@
             {const url = $derived(urlOf(row.vhost, row.topic))}
             <tr>
               <th scope="row" class="name">{row.topic}</th>
-              <td class="name wide">{row.user}</td>
-              <td class="wide">{row.expires_ms == null ? t('mqtt.never') : exactTime(row.expires_ms)}</td>
-              <td class="number wide">{bytes(row.stored_bytes)}</td>
-              <td class="name wide">{row.vhost}</td>
+              <td class="name">{row.user}</td>
+              <td>{row.expires_ms == null ? t('mqtt.never') : exactTime(row.expires_ms)}</td>
+              <td class="number">{bytes(row.stored_bytes)}</td>
+              <td class="name">{row.vhost}</td>
               <td class="actions">
                 <button
                   class="quiet"

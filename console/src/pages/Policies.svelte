@@ -40,10 +40,10 @@
         <thead>
           <tr>
             <th scope="col">{t('name')}</th>
-            <th scope="col" class="wide">{t('policy.pattern')}</th>
-            <th scope="col" class="wide">{t('policy.apply_to')}</th>
+            <th scope="col">{t('policy.pattern')}</th>
+            <th scope="col">{t('policy.apply_to')}</th>
             <th scope="col">{t('settings')}</th>
-            <th scope="col" class="number wide">{t('policy.priority')}</th>
+            <th scope="col" class="number">{t('policy.priority')}</th>
             <th scope="col"><span class="hidden">{t('change')}</span></th>
           </tr>
         </thead>
@@ -53,14 +53,14 @@
               <th scope="row">
                 <span class="name">{policy.name}</span> <small class="name">{policy.vhost}</small>
               </th>
-              <td class="wide"><code class="name">{policy.pattern}</code></td>
-              <td class="wide">{policy['apply-to']}</td>
+              <td><code class="name">{policy.pattern}</code></td>
+              <td>{policy['apply-to']}</td>
               <td>
                 {#each Object.entries(policy.definition) as [key, value] (key)}
                   <div><span class="name">{key}</span>: <SettingValue name={key} {value} /></div>
                 {/each}
               </td>
-              <td class="number wide">{policy.priority}</td>
+              <td class="number">{policy.priority}</td>
               <td class="actions">
                 {#if mayChange}
                   <button class="quiet" onclick={() => (edited = { isOperator, policy })}>

@@ -31,11 +31,11 @@
               <th scope="col">{t('name')}</th>
               <th scope="col">{t('nodes.role')}</th>
               <th scope="col" class="number">{t('brokers.backlog')}</th>
-              <th scope="col" class="wide">{t('top.lag')}</th>
-              <th scope="col" class="number wide">{t('rate.in')}</th>
-              <th scope="col" class="number wide">{t('rate.out')}</th>
-              <th scope="col" class="number wide">{t('brokers.disk')}</th>
-              <th scope="col" class="number wide">{t('version')}</th>
+              <th scope="col">{t('top.lag')}</th>
+              <th scope="col" class="number">{t('rate.in')}</th>
+              <th scope="col" class="number">{t('rate.out')}</th>
+              <th scope="col" class="number">{t('brokers.disk')}</th>
+              <th scope="col" class="number">{t('version')}</th>
             </tr>
           </thead>
           <tbody>
@@ -50,17 +50,17 @@
                   <td class="fault" colspan="6">{broker.fault}</td>
                 {:else}
                   <td class="number">{count(broker.backlog)}</td>
-                  <td class="wide">
+                  <td>
                     {#each broker.lagging_groups as { name, lag }, place (place)}
                       <div><span class="name">{name}</span> <span class="none">{count(lag)}</span></div>
                     {:else}
                       –
                     {/each}
                   </td>
-                  <td class="number wide">{rate(broker.in_rate)}</td>
-                  <td class="number wide">{rate(broker.out_rate)}</td>
-                  <td class="number wide">{percent(broker.disk_used)}</td>
-                  <td class="number wide">{broker.version ?? '–'}</td>
+                  <td class="number">{rate(broker.in_rate)}</td>
+                  <td class="number">{rate(broker.out_rate)}</td>
+                  <td class="number">{percent(broker.disk_used)}</td>
+                  <td class="number">{broker.version ?? '–'}</td>
                 {/if}
               </tr>
             {/each}

@@ -32,8 +32,8 @@
           <tr>
             <th scope="col">{t('certificate')}</th>
             <th scope="col">{t('certificate.expires')}</th>
-            <th scope="col" class="wide">{t('certificate.issuer')}</th>
-            <th scope="col" class="wide">{t('certificate.file')}</th>
+            <th scope="col">{t('certificate.issuer')}</th>
+            <th scope="col">{t('certificate.file')}</th>
           </tr>
         </thead>
         <tbody>
@@ -50,9 +50,9 @@
                   {#if isDue(expires_ms)}<Icon name="warning" />{/if}
                   {until(expires_ms)}
                 </td>
-                <td class="wide name">{issuer}</td>
+                <td class="name">{issuer}</td>
               {/if}
-              <td class="wide name">{file}</td>
+              <td class="name">{file}</td>
             </tr>
           {/each}
         </tbody>

@@ -25,8 +25,8 @@
           <th scope="col">{t('consumer')}</th>
           <th scope="col">{hasQueues ? t('kind.queue') : t('client')}</th>
           {#if hasSelectors}<th scope="col">{t('messages.selector')}</th>{/if}
-          <th scope="col" class="wide">{t('user')}</th>
-          <th scope="col" class="wide">{t('acknowledges')}</th>
+          <th scope="col">{t('user')}</th>
+          <th scope="col">{t('acknowledges')}</th>
           <th scope="col" class="number">{t('prefetch')}</th>
         </tr>
       </thead>
@@ -45,8 +45,8 @@
               {/if}
             </td>
             {#if hasSelectors}<td class="name"><code>{consumer.selector ?? '–'}</code></td>{/if}
-            <td class="wide name">{channel.user}</td>
-            <td class="wide">{t(consumer.ack_required ? 'yes' : 'no')}</td>
+            <td class="name">{channel.user}</td>
+            <td>{t(consumer.ack_required ? 'yes' : 'no')}</td>
             <td class="number">
               {consumer.prefetch_count === 0 ? t('unlimited') : count(consumer.prefetch_count)}
             </td>

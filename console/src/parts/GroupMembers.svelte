@@ -20,8 +20,8 @@
       <tr>
         <th scope="col">{t(hasGroups ? 'kind.group' : 'group.member')}</th>
         <th scope="col">{t('group.subscription')}</th>
-        <th scope="col" class="wide">{t('group.mode')}</th>
-        <th scope="col" class="wide">{t('version')}</th>
+        <th scope="col">{t('group.mode')}</th>
+        <th scope="col">{t('version')}</th>
       </tr>
     </thead>
     <tbody>
@@ -51,8 +51,8 @@
               </div>
             {/each}
           </td>
-          <td class="wide">{t(member?.broadcasting ? 'group.broadcasting' : 'group.clustering')}</td>
-          <td class="wide">{[member?.language, member?.version].filter(Boolean).join(' ')}</td>
+          <td>{t(member?.broadcasting ? 'group.broadcasting' : 'group.clustering')}</td>
+          <td>{[member?.language, member?.version].filter(Boolean).join(' ')}</td>
         </tr>
       {/each}
     </tbody>

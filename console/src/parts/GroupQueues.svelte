@@ -25,8 +25,8 @@
         <th scope="col">{t('kind.topic')}</th>
         {#if hasBrokers}<th scope="col">{t('broker.name')}</th>{/if}
         <th scope="col" class="number">{t('partition')}</th>
-        <th scope="col" class="number wide">{t('offset.broker')}</th>
-        <th scope="col" class="number wide">{t('offset.consumer')}</th>
+        <th scope="col" class="number">{t('offset.broker')}</th>
+        <th scope="col" class="number">{t('offset.consumer')}</th>
         <th scope="col" class="number">{t('lag')}</th>
         {#if hasInFlight}<th scope="col" class="number">{t('group.in_flight')}</th>{/if}
         <th scope="col">{t('group.member')}</th>
@@ -38,8 +38,8 @@
           <th scope="row"><a class="name" href={to(['topics', vhost, row.topic])}>{row.topic}</a></th>
           {#if hasBrokers}<td class="name">{row.broker}</td>{/if}
           <td class="number">{row.queue}</td>
-          <td class="number wide">{count(row.broker_offset)}</td>
-          <td class="number wide">{count(row.consumer_offset)}</td>
+          <td class="number">{count(row.broker_offset)}</td>
+          <td class="number">{count(row.consumer_offset)}</td>
           <td class="number">{count(row.lag)}</td>
           {#if hasInFlight}<td class="number">{count(row.in_flight)}</td>{/if}
           <td class={['name', { none: !row.member }]}>{row.member ?? '–'}</td>

@@ -41,7 +41,7 @@
         <tr>
           <th scope="col">{t('name')}</th>
           <th scope="col">{t('type')}</th>
-          <th scope="col" class="wide">{t('vhost')}</th>
+          <th scope="col">{t('vhost')}</th>
           <th scope="col">{t('outcome')}</th>
           <th scope="col">{t('plan.values')}</th>
         </tr>
@@ -54,7 +54,7 @@
               {#if reason}<small class="name">{translated(reason)}</small>{/if}
             </th>
             <td>{translated(category.replaceAll('_', ' '))}</td>
-            <td class="wide name">{vhost ?? '–'}</td>
+            <td class="name">{vhost ?? '–'}</td>
             <td class={outcome}>
               {#if reason}<Icon name="warning" />{/if}
               {t(`outcome.${outcome}`)}

@@ -73,11 +73,11 @@
           <tr>
             <th scope="col">{t('topic.subscription')}</th>
             <th scope="col">{t('client')}</th>
-            <th scope="col" class="wide">{t('topic.pattern')}</th>
-            <th scope="col" class="wide">{t('messages.selector')}</th>
+            <th scope="col">{t('topic.pattern')}</th>
+            <th scope="col">{t('messages.selector')}</th>
             <th scope="col" class="number">{t('ready')}</th>
-            <th scope="col" class="number wide">{t('unacknowledged')}</th>
-            <th scope="col" class="number wide">{t('oldest')}</th>
+            <th scope="col" class="number">{t('unacknowledged')}</th>
+            <th scope="col" class="number">{t('oldest')}</th>
           </tr>
         </thead>
         <tbody>
@@ -104,11 +104,11 @@
                   </span>
                 {/if}
               </td>
-              <td class="wide name">{one.pattern}</td>
-              <td class="wide name">{one.selector ?? (one.filtered ? t('yes') : '')}</td>
+              <td class="name">{one.pattern}</td>
+              <td class="name">{one.selector ?? (one.filtered ? t('yes') : '')}</td>
               <td class="number">{count(one.ready)}</td>
-              <td class="number wide">{count(one.unacknowledged)}</td>
-              <td class="number wide">{age(one.oldest_age_seconds)}</td>
+              <td class="number">{count(one.unacknowledged)}</td>
+              <td class="number">{age(one.oldest_age_seconds)}</td>
             </tr>
           {/each}
         </tbody>

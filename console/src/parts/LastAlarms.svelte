@@ -20,7 +20,7 @@
           {#if hasNodes}<th scope="col">{t('alarms.node')}</th>{/if}
           <th scope="col">{t('alarms.began')}</th>
           <th scope="col">{t('alarms.ended')}</th>
-          <th scope="col" class="number wide">{t('alarms.duration')}</th>
+          <th scope="col" class="number">{t('alarms.duration')}</th>
         </tr>
       </thead>
       <tbody>
@@ -30,7 +30,7 @@
             {#if hasNodes}<td class="name">{node}</td>{/if}
             <td>{exactTime(began_ms)}</td>
             <td>{ended_ms == null ? t('alarms.lasts') : exactTime(ended_ms)}</td>
-            <td class="number wide">{duration(Math.max((ended_ms ?? now()) - began_ms, 0))}</td>
+            <td class="number">{duration(Math.max((ended_ms ?? now()) - began_ms, 0))}</td>
           </tr>
         {/each}
       </tbody>

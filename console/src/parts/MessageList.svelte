@@ -92,13 +92,13 @@
         <th scope="col">{t(isHistory ? 'kept.at' : 'received.at')}</th>
         {#if hasPlaces}<th scope="col">{t('message.place')}</th>{/if}
         <th scope="col">{t('body')}</th>
-        <th scope="col" class="wide">{t(isRocketmq ? 'rocketmq.tag' : 'routing_key')}</th>
+        <th scope="col">{t(isRocketmq ? 'rocketmq.tag' : 'routing_key')}</th>
         {#if isRocketmq}
-          <th scope="col" class="wide">{t('rocketmq.keys')}</th>
-          <th scope="col" class="number wide">{t('partition')}</th>
-          <th scope="col" class="number wide">{t('rocketmq.offset')}</th>
+          <th scope="col">{t('rocketmq.keys')}</th>
+          <th scope="col" class="number">{t('partition')}</th>
+          <th scope="col" class="number">{t('rocketmq.offset')}</th>
         {/if}
-        <th scope="col" class="number wide">{t('size')}</th>
+        <th scope="col" class="number">{t('size')}</th>
       </tr>
     </thead>
     <tbody>
@@ -124,13 +124,13 @@
             <td class="place"><a class="name" href={to([kind, message.vhost ?? vhost, name])}>{name}</a></td>
           {/if}
           <td class="beginning"><code class="name">{beginning(message)}</code></td>
-          <td class="wide key"><span class="name">{message.routing_key}</span></td>
+          <td class="key"><span class="name">{message.routing_key}</span></td>
           {#if isRocketmq}
-            <td class="wide key"><span class="name">{message.rocketmq?.keys.join(' ')}</span></td>
-            <td class="number wide">{count(message.rocketmq?.queue_id)}</td>
-            <td class="number wide">{count(message.rocketmq?.queue_offset)}</td>
+            <td class="key"><span class="name">{message.rocketmq?.keys.join(' ')}</span></td>
+            <td class="number">{count(message.rocketmq?.queue_id)}</td>
+            <td class="number">{count(message.rocketmq?.queue_offset)}</td>
           {/if}
-          <td class="number wide">{bytes(message.payload_bytes)}</td>
+          <td class="number">{bytes(message.payload_bytes)}</td>
         </tr>
         {#if open === key}
           {const letter = $derived(message.settlement ? undefined : asDeadLetter(message, vhost, queue))}

@@ -36,10 +36,10 @@
         <thead>
           <tr>
             <th scope="col">{t('client')}</th>
-            <th scope="col" class="wide">{t('protocol')}</th>
+            <th scope="col">{t('protocol')}</th>
             <th scope="col">{t('user')}</th>
-            <th scope="col" class="wide">{t('vhost')}</th>
-            <th scope="col" class="number wide">{t('received')}</th>
+            <th scope="col">{t('vhost')}</th>
+            <th scope="col" class="number">{t('received')}</th>
             <th scope="col" class="number">{t('connected')}</th>
           </tr>
         </thead>
@@ -49,10 +49,10 @@
               <th scope="row">
                 <a class="name" href={to(['connections', row.name])}>{row.mqtt?.client_id || row.name}</a>
               </th>
-              <td class="wide">{protocolName(row)}</td>
+              <td>{protocolName(row)}</td>
               <td class="name">{row.user}</td>
-              <td class="name wide">{row.vhost}</td>
-              <td class="number wide">{bytes(row.recv_oct)}</td>
+              <td class="name">{row.vhost}</td>
+              <td class="number">{bytes(row.recv_oct)}</td>
               <td class="number"><Time at={row.connected_at} /></td>
             </tr>
           {/each}

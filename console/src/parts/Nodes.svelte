@@ -21,20 +21,20 @@
 </script>
 
 {#snippet resources(node: Node | undefined, version: string | null | undefined)}
-  <td class={['number wide', { alarm: node?.mem_alarm }]}>
+  <td class={['number', { alarm: node?.mem_alarm }]}>
     {node ? t('memory.of', { used: bytes(node.mem_used), limit: bytes(node.mem_limit) }) : '–'}
   </td>
   <td
-    class={['number wide', { alarm: node?.disk_free_alarm }]}
+    class={['number', { alarm: node?.disk_free_alarm }]}
     title={node && t('disk.free', { free: bytes(node.disk_free), limit: bytes(node.disk_free_limit) })}
   >
     {bytes(node?.disk_free)}
   </td>
-  <td class="number wide" title={node && t('files.of', { used: node.fd_used, limit: node.fd_total })}>
+  <td class="number" title={node && t('files.of', { used: node.fd_used, limit: node.fd_total })}>
     {count(node?.fd_used)}
   </td>
-  <td class="number wide">{duration(node?.uptime, 1)}</td>
-  <td class="number wide">{version ?? '–'}</td>
+  <td class="number">{duration(node?.uptime, 1)}</td>
+  <td class="number">{version ?? '–'}</td>
 {/snippet}
 
 {#if cluster.data || (cluster.data === null && measured.length > 0)}
@@ -45,12 +45,12 @@
           <th scope="col">{t('nodes.node')}</th>
           {#if cluster.data}<th scope="col">{t('nodes.role')}</th>{/if}
           <th scope="col">{t('state')}</th>
-          {#if cluster.data}<th scope="col" class="number wide">{t('member.lag')}</th>{/if}
-          <th scope="col" class="number wide">{t('memory')}</th>
-          <th scope="col" class="number wide">{t('nodes.disk')}</th>
-          <th scope="col" class="number wide">{t('files')}</th>
-          <th scope="col" class="number wide">{t('running')}</th>
-          <th scope="col" class="number wide">{t('version')}</th>
+          {#if cluster.data}<th scope="col" class="number">{t('member.lag')}</th>{/if}
+          <th scope="col" class="number">{t('memory')}</th>
+          <th scope="col" class="number">{t('nodes.disk')}</th>
+          <th scope="col" class="number">{t('files')}</th>
+          <th scope="col" class="number">{t('running')}</th>
+          <th scope="col" class="number">{t('version')}</th>
         </tr>
       </thead>
       <tbody>
@@ -62,7 +62,7 @@
               <th scope="row"><a class="name" href={to(['cluster'])}>{member.name}</a></th>
               <td><MemberRole role={roleOf(status, member)} /></td>
               <td><MemberState {status} {time} {member} /></td>
-              <td class="number wide">{count(isLeadersView(status) ? member.lag_entries : null)}</td>
+              <td class="number">{count(isLeadersView(status) ? member.lag_entries : null)}</td>
               {@render resources(member.is_connected ? node : undefined, member.version)}
             </tr>
           {/each}

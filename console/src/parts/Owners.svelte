@@ -16,7 +16,7 @@
       <tr>
         <th scope="col">{t('kind')}</th>
         <th scope="col">{t('name')}</th>
-        <th scope="col" class="wide">{t('vhost')}</th>
+        <th scope="col">{t('vhost')}</th>
         <th scope="col" class="number">{t('size')}</th>
       </tr>
     </thead>
@@ -25,7 +25,7 @@
         <tr>
           <td>{t(`owner.${owner.kind}`)}</td>
           <td><a href={pageOfOwner(owner)}><Name text={owner.name ?? t('kind.all')} /></a></td>
-          <td class="name wide">{owner.vhost ?? '–'}</td>
+          <td class="name">{owner.vhost ?? '–'}</td>
           <td class="number">{bytes(owner.bytes)}</td>
         </tr>
       {/each}

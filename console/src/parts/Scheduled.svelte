@@ -50,8 +50,8 @@
         <tr>
           <th scope="col">{t('scheduled.due')}</th>
           <th scope="col">{t('scheduled.to')}</th>
-          <th scope="col" class="wide">{t('vhost')}</th>
-          <th scope="col" class="wide">{t('scheduled.repeats')}</th>
+          <th scope="col">{t('vhost')}</th>
+          <th scope="col">{t('scheduled.repeats')}</th>
           <th scope="col"><span class="hidden">{t('change')}</span></th>
         </tr>
       </thead>
@@ -60,8 +60,8 @@
           <tr>
             <th scope="row">{exactTime(message.delayed_until_ms)}</th>
             <td><span class="name">{destination(message)}</span></td>
-            <td class="wide"><span class="name">{message.vhost ?? ''}</span></td>
-            <td class="wide"><span class="name">{repetition(message)}</span></td>
+            <td><span class="name">{message.vhost ?? ''}</span></td>
+            <td><span class="name">{repetition(message)}</span></td>
             <td class="actions">
               <button
                 class="quiet"

@@ -27,10 +27,10 @@
         <thead>
           <tr>
             <th scope="col">{t('link.address')}</th>
-            <th scope="col" class="wide">{t('link.name')}</th>
+            <th scope="col">{t('link.name')}</th>
             <th scope="col" class="number">{t('link.session')}</th>
             <th scope="col" class="number">{t('link.credit')}</th>
-            <th scope="col" class="number wide">{t('link.deliveries')}</th>
+            <th scope="col" class="number">{t('link.deliveries')}</th>
           </tr>
         </thead>
         <tbody>
@@ -40,10 +40,10 @@
                 {t(link.sends ? 'link.sends' : 'link.receives')}
                 <span class="name">{link.address ?? '–'}</span>
               </th>
-              <td class="name wide">{link.link_name}</td>
+              <td class="name">{link.link_name}</td>
               <td class="number">{link.session}</td>
               <td class="number">{count(link.credit)}</td>
-              <td class="number wide">{count(link.delivery_count)}</td>
+              <td class="number">{count(link.delivery_count)}</td>
             </tr>
           {/each}
         </tbody>

@@ -8,15 +8,14 @@
     field: string;
     label: string;
     isNumber?: boolean;
-    class?: string;
   }
-  const { list, field, label, isNumber = false, class: extra }: Props = $props();
+  const { list, field, label, isNumber = false }: Props = $props();
   const order = $derived(
     list.sort === field ? 'ascending' : list.sort === `-${field}` ? 'descending' : undefined,
   );
 </script>
 
-<th class={[extra, { number: isNumber }]} aria-sort={order} scope="col">
+<th class={{ number: isNumber }} aria-sort={order} scope="col">
   <button type="button" class="sort" onclick={() => list.sortBy(field, isNumber)}>
     {label}
     {#if order}<Icon name={order === 'ascending' ? 'up' : 'down'} />{/if}

@@ -34,7 +34,7 @@
         <thead>
           <tr>
             <th scope="col">{t('kind.exchange')}</th>
-            <th scope="col" class="wide">{t('vhost')}</th>
+            <th scope="col">{t('vhost')}</th>
             {#each PATTERNS as one (one)}<th scope="col">{t(`permission.${one}`)}</th>{/each}
             <th scope="col"><span class="hidden">{t('change')}</span></th>
           </tr>
@@ -43,7 +43,7 @@
           {#each rows.data as row (`${row.vhost}\n${row.exchange}`)}
             <tr>
               <th scope="row" class="name">{row.exchange}</th>
-              <td class="wide name">{row.vhost}</td>
+              <td class="name">{row.vhost}</td>
               {#each PATTERNS as one (one)}<td><code class="name">{row[one] || '–'}</code></td>{/each}
               <td class="actions">
                 <button class="quiet" onclick={() => (edited = { row })}>{t('change')}</button>

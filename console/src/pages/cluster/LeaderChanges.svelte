@@ -18,7 +18,7 @@
         <thead>
           <tr>
             <th>{t('cluster.changes.when')}</th>
-            <th class="wide">{t('cluster.term')}</th>
+            <th>{t('cluster.term')}</th>
             <th>{t('role.leader')}</th>
             <th>{t('reason')}</th>
           </tr>
@@ -27,7 +27,7 @@
           {#each [...changes].reverse() as change, at (at)}
             <tr>
               <td><Time at={time - change.seconds_ago * 1000} /></td>
-              <td class="wide">{count(change.term)}</td>
+              <td>{count(change.term)}</td>
               <td class="name">{change.leader ?? '–'}</td>
               <td>{wordOr(`election.${change.reason_code}`, change.reason)}</td>
             </tr>

@@ -44,7 +44,7 @@
           <th scope="col">{t('change.when')}</th>
           <th scope="col">{t('change.who')}</th>
           <th scope="col">{t('change.what')}</th>
-          <th scope="col" class="wide">{t('vhost')}</th>
+          <th scope="col">{t('vhost')}</th>
         </tr>
       </thead>
       <tbody>
@@ -67,7 +67,7 @@
                 </small>
               {/if}
             </th>
-            <td class="wide name">{change.vhost ?? '–'}</td>
+            <td class="name">{change.vhost ?? '–'}</td>
           </tr>
         {/each}
       </tbody>

@@ -43,7 +43,7 @@
         <tr>
           <th scope="col">{t('setting')}</th>
           <th scope="col">{t('value')}</th>
-          <th scope="col" class="wide">{t('from')}</th>
+          <th scope="col">{t('from')}</th>
         </tr>
       </thead>
       <tbody>
@@ -51,7 +51,7 @@
           <tr>
             <th scope="row"><code class="name">{key}</code></th>
             <td class="value"><SettingValue name={key} {value} /></td>
-            <td class={['wide', { none: source === 'default' }]}>
+            <td class={{ none: source === 'default' }}>
               {t(`source.${source}`)}
               {#if place}<span class="name">{place}</span>{/if}
             </td>

@@ -66,7 +66,7 @@
               <th scope="col">{t('protocol')}</th>
               <th scope="col" class="number">{t('port')}</th>
               <th scope="col">{t('address')}</th>
-              <th scope="col" class="wide">{t('encryption')}</th>
+              <th scope="col">{t('encryption')}</th>
             </tr>
           </thead>
           <tbody>
@@ -75,7 +75,7 @@
                 <th scope="row">{protocol}</th>
                 <td class="number">{port}</td>
                 <td class="name">{addresses.join(', ')}</td>
-                <td class="wide">{tls ? 'TLS' : t('encryption.none')}</td>
+                <td>{tls ? 'TLS' : t('encryption.none')}</td>
               </tr>
             {/each}
           </tbody>
