@@ -205,6 +205,11 @@ export interface ChurnRates {
   queue_deleted_details?: RateDetails;
 }
 
+/** What some clients see when another member becomes the leader. */
+export type ClientEffect = "amqp_stays" | "remoting_stays" | "others_reconnect" | "amqp_closes_at_some" | "other";
+
+export type ClusterCondition = "removed" | "no_majority" | "pair_waits" | "electing" | "forming" | "one_copy" | "no_spare" | "attention" | "pair_behind" | "pair_attention" | "pair" | "healthy" | "waiting" | "awaits" | "confirms_nothing" | "blocked" | "unanswered" | "alone" | "pair_indirect" | "unknown";
+
 /** Since this node was started. */
 export interface ClusterCounters {
   /** The sum of their times from the proposal on, in microseconds. */
@@ -229,6 +234,14 @@ export interface ClusterCounters {
   relayed_bytes: number;
   /** The clients that this node passes to the leader at present. */
   relayed_connections: number;
+}
+
+export interface ClusterOutlook {
+  condition: ClusterCondition;
+  /** What clients see if another member is made the leader. */
+  lead_change: ClientEffect[];
+  next_steps: NextStep[];
+  votes: VoteCount;
 }
 
 /** What a node does in its cluster. A single node is a leader. A standby has no role: it answers no requests. */
@@ -270,6 +283,7 @@ export interface ClusterStatus {
   next_failure: string;
   /** The nodes in `cluster.nodes` that are no members and get no copy: they have never joined, or were forgotten. */
   not_joined: string[];
+  outlook: ClusterOutlook;
   /** `null` unless the voters are this node and one other with data. */
   pair: PairRow | null;
   /** What this node waits for, or how far its copy is. `null` while it simply leads or follows. */
@@ -410,6 +424,16 @@ export interface CopyRow {
   total_bytes: number;
 }
 
+/** The messages that a move, a retry or a deletion would meet. */
+export interface CountedMessages {
+  /** In a selection, it leaves out all messages that have arrived since this count. */
+  as_of: string;
+  /** If not, the time was up, and more may match. */
+  complete: boolean;
+  /** With those that a consumer holds. */
+  messages: number;
+}
+
 /** The losses of one node that no operator has acknowledged. */
 export interface DamageSummary {
   /** The paths of the first files with damaged bytes. */
@@ -467,6 +491,8 @@ export interface DefinitionNote {
   category: string;
   /** A queue, exchange or topic of this name exists with other values, and stays as it is. */
   differs?: boolean;
+  /** The old and new values of a changed object. */
+  fields?: FieldChange[];
   /** RabbitMQ's import would use what is left out, and an application could tell. */
   is_noticed?: boolean;
   name: string;
@@ -814,6 +840,8 @@ export interface ExportedVhost {
   name: string;
 }
 
+export type FailureEffect = "stops" | "election" | "one_copy" | "nothing" | "blocks" | "take_over" | "reconnect" | "other";
+
 /** A value that is not set is null, and a secret is `****`. */
 export interface FieldChange {
   /** Such as `arguments.x-message-ttl`. */
@@ -840,9 +868,11 @@ export interface Finding {
   /** The id that the sender gave that message, or else its place in the queue. Only for a user who may read from the queue. A long one is cut. */
   message_id?: string;
   messages?: number;
+  /** What an operator can do in the present state. */
+  next_steps?: NextStep[];
   /** When the oldest waiting message arrived. */
   oldest_ms?: number | null;
-  /** Whose messages take the most space on a disk. */
+  /** Whose messages take the most space on a disk, or in memory. */
   owners?: DiskOwner[];
   path?: string;
   queue?: string;
@@ -874,6 +904,8 @@ export type FindingCode = "memory_alarm" | "disk_alarm" | "disk_nearly_full" | "
 
 export interface FlowEdge {
   from: string;
+  /** The way to an alternate exchange, for the messages that match no binding. */
+  is_alternate: boolean;
   /** The way of dead letters. */
   is_dead_letter: boolean;
   /** The first keys of its bindings. */
@@ -978,10 +1010,11 @@ export interface GroupQueueRow {
   broker: string;
   /** The offset that the next message gets. */
   broker_offset: number;
-  /** Unknown, like the lag, until the group commits one. */
+  /** Unknown until the group commits one. */
   consumer_offset: number | null;
   /** The part of the lag that POP consumers have taken and not acknowledged. */
   in_flight: number;
+  /** Without an offset, all messages of the queue, once the group has an offset in the topic. */
   lag: number | null;
   /** The client id of the connected member that has last pulled the queue. */
   member: string | null;
@@ -1062,6 +1095,12 @@ export interface HoldingConnection {
   protocol: string;
   user: string;
   vhost: string | null;
+}
+
+/** An exchange that holds a message before it routes it. */
+export interface HoldingExchange {
+  exchange: string;
+  ms: number;
 }
 
 /** A listener of the management API. */
@@ -1233,6 +1272,19 @@ export interface LongestQueues {
   vhost: string;
 }
 
+export type MemberAction = "lead" | "replace" | "forget" | "other";
+
+export interface MemberOutlook {
+  /** Those that can work now. */
+  actions: MemberAction[];
+  /** It lags, and will not catch up by itself. */
+  falls_behind: boolean;
+  has_wrong_clock: boolean;
+  /** `null` if it has failed, or the cluster has. */
+  if_it_fails: FailureEffect | null;
+  needs_attention: boolean;
+}
+
 export interface MemberRow {
   /** `memory`, `disk`, `suspended`, `stopped`, `damage` or `damaged_end`. */
   alarms: string[];
@@ -1265,6 +1317,7 @@ export interface MemberRow {
   name: string;
   /** The index of the entry that added it. A member that replaces another has the same name and a new number. */
   number: number;
+  outlook: MemberOutlook;
   /** The clients that it passes to the leader. Only the leader counts them. */
   relayed_connections: number;
   /** For how long it has not been heard, while it is not connected. `null` if it never was. */
@@ -1321,6 +1374,8 @@ export interface MemoryBreakdown {
 
 /** In a cluster, the holders at the top are those of the leader. Without its answer, they are those of the node that was asked. */
 export interface MemoryOfNodes {
+  /** The memory alarm of this node, while it is raised. */
+  alarm?: Finding;
   connections: HoldingConnection[];
   /** Named `connections`, `uploads`, `output`, `consumers`, `stored` and `messages`. Messages have no holder. */
   kinds: HeldMemory[];
@@ -1329,6 +1384,8 @@ export interface MemoryOfNodes {
   nodes: NodeMemory[];
   /** The measured size of the process. */
   process_bytes: number | null;
+  /** The non-durable queues. Their sizes include the messages that are spilled to disk. */
+  queues: DiskOwner[];
   /** The other members. */
   silent_nodes: SilentMember[];
   /** The empty name has what belongs to no known user. */
@@ -1407,6 +1464,8 @@ export interface MessageSelection {
   after?: string | null;
   /** A text in the body, or the id or a key of the message. */
   anywhere?: string | null;
+  /** Only messages that the queue or topic had at the count that has returned this text. */
+  as_of?: string | null;
   /** The queue in which the message was dead-lettered last. */
   dead_lettered_in?: string | null;
   /** Only messages that were dead-lettered. RocketMQ's dead letters are all messages of a topic, and do not match. */
@@ -1419,6 +1478,8 @@ export interface MessageSelection {
   key?: string | null;
   /** Why the message was dead-lettered last. */
   reason?: DeadLetterReason | null;
+  /** Only the messages with these ids in their rows. */
+  rows?: string[] | null;
   /** A JMS selector. It can be used for messages of all protocols. */
   selector?: string | null;
   /** Only messages that arrived at this time or later, in milliseconds since 1970. */
@@ -1552,6 +1613,9 @@ export interface NamedLag {
   name: string;
 }
 
+/** Something that works in the present state. In a list, the safest is the first. */
+export type NextStep = "await_election" | "start_members" | "take_over_on_learner" | "force_recover" | "consume_queues" | "raise_memory_limit" | "replace_member" | "take_over" | "repair_members" | "free_members" | "await_alarm_end" | "clear_alarm" | "other";
+
 /** An object that clients require, and that is always empty. */
 export type NoFields = Record<string, unknown>;
 
@@ -1564,6 +1628,8 @@ export interface NodeDisk {
 
 /** The sizes are estimates. Each list of holders has the ten largest. */
 export interface NodeMemory {
+  /** The memory alarm of this node, while it is raised. */
+  alarm?: Finding;
   connections: HoldingConnection[];
   is_leader: boolean;
   /** Named `connections`, `uploads`, `output`, `consumers`, `stored` and `messages`. Messages have no holder. */
@@ -1572,6 +1638,8 @@ export interface NodeMemory {
   name: string;
   /** The measured size of the process. */
   process_bytes: number | null;
+  /** The non-durable queues. Their sizes include the messages that are spilled to disk. */
+  queues: DiskOwner[];
   /** The empty name has what belongs to no known user. */
   users: HeldMemory[];
   vhosts: HeldMemory[];
@@ -2840,6 +2908,17 @@ export interface SecretKeyState {
   is_set: boolean;
 }
 
+/** Where a message of an operator went. */
+export interface SentMessage {
+  held_by: HoldingExchange[];
+  queue_count: number;
+  /** The first ones of `queue_count`. */
+  queues: ExplainedQueue[];
+  /** With the retain flag: whether the topic has a retained message afterwards. */
+  retained?: boolean;
+  topics: string[];
+}
+
 export interface ServerReport {
   certificates: CertificateRow[];
   changes: AuditRow[];
@@ -3071,6 +3150,37 @@ export interface TailedMessages {
   progress: TailProgress;
 }
 
+/** What a running node answers. */
+export interface TakeOverAnswer {
+  /** When it last heard one of `leaders`. `null`: not since its start, or it is stopped. */
+  contact_ended_ms: number | null;
+  /** `false` after a dry run. */
+  has_taken_over: boolean;
+  /** The leader has moved the votes, so nothing was lost. */
+  is_planned: boolean;
+  is_running: boolean;
+  /** The leader waits only for a voter. */
+  is_voter: boolean;
+  /** By this node's clock. */
+  last_entry_age_ms: number;
+  last_entry_ms: number;
+  /** Of the last entry in its log. */
+  last_index: number;
+  /** The other voters, which must be stopped. */
+  leaders: string[];
+  /** A member with a later log, from which this node gets the rest first. */
+  longer_log: string | null;
+  name: string;
+  /** If a whole site takes over: its members, which become the voters. All others become learners. */
+  voters: string[];
+  warnings: TakeOverWarning[];
+  /** Whether it then had everything that was confirmed. `null`: it cannot tell. */
+  was_in_step: boolean | null;
+}
+
+/** What an operator must know before a take-over. The names and times are those of the report. */
+export type TakeOverWarning = "contact_ended" | "no_contact_since_start" | "no_contact_since_stop" | "log_end" | "longer_log" | "was_in_step" | "was_behind" | "step_unknown" | "has_no_vote" | "later_messages_missing" | "new_voters" | "stop_other" | "stop_old_voters" | "others_become_learners" | "nothing_lost";
+
 /** A queue that has got messages and ends in a way in which their source does not. */
 export interface TemporaryTarget {
   end: QueueEnd;
@@ -3181,7 +3291,7 @@ export interface TopicRow {
 
 export type TrackingType = "offset" | "writer";
 
-/** The body of a request that moves or deletes messages. */
+/** The body of a request that counts, moves or deletes messages. */
 export interface TransferFields {
   /** Needed if neither a limit nor a selection leaves any message out. */
   all?: boolean;
@@ -3227,4 +3337,17 @@ export interface VhostMetadata {
   /** Only in definitions. */
   protected_from_deletion?: boolean;
   tags: string[];
+}
+
+/** Numbers of voters. */
+export interface VoteCount {
+  all: number;
+  connected: number;
+  /** The working ones that store messages. */
+  copies: number;
+  needed: number;
+  /** This many can fail, whichever they are. */
+  spare: number;
+  /** They are connected, and store entries. */
+  working: number;
 }
