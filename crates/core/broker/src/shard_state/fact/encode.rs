@@ -568,12 +568,12 @@ impl MessageHead {
     pub fn decode_meta(size: u32, meta: &[u8]) -> Result<MessageHead, Undecodable> {
         let mut reader = ByteReader::new(meta);
         let (summary, has_keys) = summary(&mut reader)?;
-        let destinations = (0..reader.count()?)
-            .map(|_| destination(&mut reader))
-            .collect::<Result<Vec<_>, _>>()?;
-        let destinations = match destinations.as_slice() {
-            [one] => Destinations::One(*one),
-            _ => Destinations::Many(destinations.into()),
+        let destinations = match reader.count()? {
+            1 => Destinations::One(destination(&mut reader)?),
+            count => {
+                let all = (0..count).map(|_| destination(&mut reader));
+                Destinations::Many(all.collect::<Result<_, _>>()?)
+            }
         };
         let destinations = match has_keys {
             true => {
