@@ -16,6 +16,8 @@ use crate::frame::{KnownConsumer, Step, ToCore};
 
 /// The consumers and deliveries in one frame.
 const SLICE_MAX: usize = 4096;
+/// A session keeps space for so many deliveries.
+const IDLE_HELD_MAX: usize = 14;
 
 #[derive(Default)]
 pub(crate) struct SessionTable(IdMap<SessionId, SessionState>);
@@ -24,7 +26,7 @@ pub(crate) struct SessionTable(IdMap<SessionId, SessionState>);
 struct SessionState {
     consumers: BTreeMap<ConsumerId, ConsumerState>,
     /// An acknowledged one stays until that is committed.
-    held: BTreeMap<(QueueId, Position), Holder>,
+    held: IdMap<(QueueId, Position), Holder>,
     is_ending: bool,
     has_declared_exclusive: bool,
 }
@@ -211,6 +213,10 @@ impl SessionTable {
             for position in positions {
                 state.held.remove(&(queue, *position));
             }
+            // The table of a burst would stay with an idle session.
+            if state.held.len() < state.held.capacity() / 64 {
+                state.held.shrink_to(IDLE_HELD_MAX);
+            }
         }
     }
 
@@ -271,7 +277,9 @@ impl SessionTable {
                 });
                 slices.count_item();
             }
-            for (&(queue, position), holder) in &state.held {
+            let mut held = Vec::from_iter(&state.held);
+            held.sort_unstable_by_key(|(place, _)| **place);
+            for (&(queue, position), holder) in held {
                 slices.add_held(session, queue, position, *holder);
             }
         }
