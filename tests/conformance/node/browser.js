@@ -9,10 +9,46 @@ const { chromium } = require('playwright-core');
 const { assert } = require('./scenario');
 const { patientPage } = require('./timeouts');
 
+/** For a step that is repeated if it fails. */
+const SOON = { timeout: 5000 };
+
+/** A machine that starves a node causes an election at any moment, so a request may have to be repeated. */
+async function until(isDone, attempt) {
+  while (!(await isDone())) {
+    await attempt().catch(() => {});
+    await new Promise((resolve) => setTimeout(resolve, 200));
+  }
+}
+
 function launch() {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
   return chromium.launch({ executablePath, args: flags, timeout: 0 });
+}
+
+/** On an English login page. */
+async function logIn(page, name, password) {
+  const logOut = page.getByRole('button', { name: 'Log out' });
+  await page.getByLabel('User', { exact: true }).fill(name);
+  await until(
+    () => logOut.isVisible(),
+    async () => {
+      await page.getByLabel('Password', { exact: true }).fill(password, SOON);
+      await page.getByRole('button', { name: 'Log in' }).click(SOON);
+      await logOut.waitFor(SOON);
+    },
+  );
+}
+
+/** Waits for a text in Chinese, and then for the same one in English. */
+async function seeInBoth(page, english, chinese) {
+  for (const [language, text] of [
+    ['zh', chinese],
+    ['en', english],
+  ]) {
+    await page.getByLabel(/^(Language|语言)$/).selectOption(language);
+    await page.getByText(text).first().waitFor();
+  }
 }
 
 /** A page of the console in English, after the login. An error of its scripts fails the scenario. */
@@ -20,9 +56,7 @@ async function openConsole(browser, address, user = 'guest', password = 'guest')
   const page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => assert.fail(error));
   await page.goto(address);
-  await page.getByLabel('User', { exact: true }).fill(user);
-  await page.getByLabel('Password', { exact: true }).fill(password);
-  await page.getByRole('button', { name: 'Log in', exact: true }).click();
+  await logIn(page, user, password);
   await page.getByRole('heading', { name: 'Overview' }).waitFor();
   return page;
 }
@@ -36,4 +70,4 @@ async function operate(...words) {
   assert.equal((await answers.next()).value, 'DONE');
 }
 
-module.exports = { launch, openConsole, operate };
+module.exports = { launch, logIn, openConsole, operate, seeInBoth, SOON, until };

@@ -4,9 +4,9 @@
 // `nodes` has the addresses of three voters and two learners.
 'use strict';
 
+const { launch, logIn, operate, seeInBoth, SOON, until } = require('./browser');
 const { args, assert, run } = require('./scenario');
 const { patientPage } = require('./timeouts');
-const { launch, logIn, operate, seeInBoth, SOON, until } = require('./watching');
 
 const hosts = args.nodes.split(',');
 const VOTERS = [0, 1, 2];

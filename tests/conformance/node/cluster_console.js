@@ -6,9 +6,9 @@
 
 const { readFileSync } = require('node:fs');
 
+const { launch, logIn, operate, SOON, until } = require('./browser');
 const { args, assert, run } = require('./scenario');
 const { patientPage } = require('./timeouts');
-const { launch, logIn, operate, SOON, until } = require('./watching');
 
 const [own, second, dead, added] = args.nodes.split(',');
 const address = `http://${own}:15672`;

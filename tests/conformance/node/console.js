@@ -4,14 +4,13 @@
 
 const { once } = require('node:events');
 const { readFileSync } = require('node:fs');
-const { execFileSync } = require('node:child_process');
 const { createConnection } = require('node:net');
 
 const RemotingCommand = require('ali-ons/lib/protocol/command/remoting_command');
 const { GET_ALL_SUBSCRIPTIONGROUP_CONFIG } = require('ali-ons/lib/protocol/request_code');
 const amqp = require('amqplib');
-const { chromium } = require('playwright-core');
 
+const { launch } = require('./browser');
 const { amqp: broker, args, assert, name, nameserver, run } = require('./scenario');
 const { patientPage, rocketmqClient } = require('./timeouts');
 
@@ -63,9 +62,7 @@ function check() {
 }
 
 async function log_in() {
-  const executablePath = execFileSync('which', ['chromium']).toString().trim();
-  const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
-  browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
+  browser = await launch();
   page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));

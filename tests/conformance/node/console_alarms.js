@@ -7,9 +7,9 @@ const { appendFileSync, statfsSync, statSync, truncateSync } = require('node:fs'
 
 const amqp = require('amqplib');
 
+const { launch, logIn, seeInBoth, until } = require('./browser');
 const { args, assert, run } = require('./scenario');
 const { patientPage } = require('./timeouts');
-const { launch, logIn, seeInBoth, until } = require('./watching');
 
 const [host] = args.nodes.split(',');
 const address = `http://${host}:15672`;

@@ -124,7 +124,7 @@ fn every_program_on_disk_is_run() {
         "JmsTimeouts".into(),
         "RocketmqTimeouts".into(),
         "timeouts".into(),
-        "watching".into(),
+        "browser".into(),
         "amqp10".into(),
         "amqp10.Amqp10Timeouts".into(),
         "amqp10.JmsPeer".into(),
