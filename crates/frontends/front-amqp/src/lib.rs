@@ -215,6 +215,11 @@ impl Service for AmqpFrontend {
         self.with(session, cx, |slot, scope| slot.event(event, scope));
     }
 
+    fn on_run(&mut self, session: SessionId, events: &[Event], cx: &mut Context<'_>) -> usize {
+        let taken = self.with(session, cx, |slot, scope| slot.take_run(events, scope));
+        taken.unwrap_or(0)
+    }
+
     fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>) {
         self.with(session, cx, |slot, scope| slot.signal(signal, scope));
     }

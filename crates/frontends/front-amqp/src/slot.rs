@@ -88,6 +88,25 @@ impl AmqpSlot {
         }
     }
 
+    /// Returns the number of handled events. It ends at a notice, which the codec must get first.
+    pub fn take_run(&mut self, events: &[Event], scope: &mut AmqpScope<'_, '_>) -> usize {
+        if self.stomp.is_some() {
+            return 0;
+        }
+        let conn = &mut self.connection;
+        for (taken, event) in events.iter().enumerate() {
+            match event {
+                _ if conn.has_notices() => return taken,
+                Event::Deliver(it) if it.session == conn.session => conn.deliver(it, scope),
+                Event::Stored { session, token, .. } if *session == conn.session => {
+                    conn.stored(*token);
+                }
+                _ => return taken,
+            }
+        }
+        events.len()
+    }
+
     #[inline]
     pub fn signal(&mut self, signal: Signal<'_>, scope: &mut AmqpScope<'_, '_>) {
         let conn = &mut self.connection;

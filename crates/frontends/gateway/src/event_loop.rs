@@ -588,7 +588,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         let mut internal = std::mem::take(&mut self.internal_events);
         let readers = std::mem::take(&mut self.record_readers);
         self.with_context(|frontends, cx| {
-            for event in events.drain(..) {
+            let (mut rest, mut declined) = (events.drain(..), None);
+            while let Some(event) = rest.next() {
                 let Some(session) = event.session() else {
                     if let Event::Changed(fact) = &event {
                         frontends.for_each(cx, |frontend, cx| {
@@ -613,6 +614,17 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
                         internal.push(InternalEvent::new(event, cx.records));
                     }
                     None => internal.push(InternalEvent::from(event)),
+                }
+                if declined != Some(session)
+                    && let [next @ (Event::Deliver(_) | Event::Stored { .. }), _, ..] =
+                        rest.as_slice()
+                    && next.session() == Some(session)
+                    && let Some(frontend) = frontends.enter(session, cx)
+                {
+                    match frontend.take_run(session, rest.as_slice(), cx) {
+                        0 => declined = Some(session),
+                        taken => drop(rest.nth(taken - 1)),
+                    }
                 }
             }
         });

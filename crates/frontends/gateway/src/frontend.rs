@@ -174,6 +174,12 @@ pub trait Frontend: OperatedFrontend + FrontendHooks {
     /// An event for a session of this front end.
     fn event(&mut self, event: Event, cx: &mut Context<'_>);
 
+    /// May handle the deliveries and confirms of `session` at the start of `events`, so that the work around an event
+    /// is done once for all. Returns their number. The others follow one by one.
+    fn take_run(&mut self, _session: SessionId, _events: &[Event], _cx: &mut Context<'_>) -> usize {
+        0
+    }
+
     /// The answer to a [`Login::Pending`](crate::access::Login::Pending). Front ends without passwords
     /// never get it.
     fn login_finished(

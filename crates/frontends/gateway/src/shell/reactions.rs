@@ -43,6 +43,13 @@ impl<S: Service> Frontend for S {
         }
     }
 
+    fn take_run(&mut self, session: SessionId, events: &[Event], cx: &mut Context<'_>) -> usize {
+        close_if_evicted(self, session, cx);
+        let taken = self.on_run(session, events, cx);
+        self.follow_up(cx);
+        taken
+    }
+
     fn showed_life(&mut self, session: SessionId, cx: &mut Context<'_>) {
         send(self, session, Signal::ShowedLife, cx);
     }

@@ -81,6 +81,11 @@ pub trait Service: OperatedFrontend + FrontendHooks + Sized + 'static {
     /// Handles an event for a connection, or for a session of the front end itself.
     fn on_event(&mut self, session: SessionId, event: Event, cx: &mut Context<'_>);
 
+    /// See [`Frontend::take_run`](crate::frontend::Frontend::take_run).
+    fn on_run(&mut self, _session: SessionId, _events: &[Event], _cx: &mut Context<'_>) -> usize {
+        0
+    }
+
     /// Passes a signal to a connection, through [`Shell::with`].
     fn on_signal(&mut self, session: SessionId, signal: Signal<'_>, cx: &mut Context<'_>);
 
