@@ -139,6 +139,7 @@ fn ack_frame(channel: ChannelNumber, tag: DeliveryTag, multiple: u8) -> [u8; ACK
     ]
 }
 
+#[inline(always)]
 fn content_header(out: &mut Vec<u8>, channel: ChannelNumber, properties: &[u8], body_bytes: usize) {
     let values = properties.get(2..).unwrap_or_default();
     let size = CONTENT_HEADER_FIXED + values.len();

@@ -130,7 +130,10 @@ impl<'a> AmqpField<'a> for u64 {
 /// A short string. It must be UTF-8, except for the names in a method with content: see `escaped`.
 impl<'a> AmqpField<'a> for &'a str {
     fn read(reader: &mut FieldReader<'a>) -> Result<Self, FieldError> {
-        str::from_utf8(reader.octets().short()?).map_err(|_| FieldError::NotUtf8)
+        match reader.octets().short()? {
+            [] => Ok(""),
+            octets => str::from_utf8(octets).map_err(|_| FieldError::NotUtf8),
+        }
     }
 
     fn write(&self, writer: &mut FieldWriter<'_>) {

@@ -59,6 +59,7 @@ impl Property {
     }
 
     /// Reads the value without its length prefix.
+    #[inline]
     fn read<'a>(self, reader: &mut AmqpReader<'a>) -> Result<&'a [u8], FieldError> {
         match self {
             Property::Headers => reader.long(),
@@ -182,6 +183,7 @@ impl<'a> PropertiesRef<'a> {
 
     /// Unpacks all properties. The values are still borrowed.
     #[must_use]
+    #[inline]
     pub fn to_properties(&self) -> BasicProperties<'a> {
         let mut properties = BasicProperties::default();
         let mut reader = AmqpReader::new(self.raw);
@@ -202,6 +204,7 @@ impl Default for PropertiesRef<'_> {
     }
 }
 
+#[inline]
 fn present(flags: u16) -> impl Iterator<Item = Property> {
     // Visits only the set bits: most messages have few properties.
     let mut left = flags;
@@ -298,6 +301,7 @@ impl<'a> BasicProperties<'a> {
         Ok(out)
     }
 
+    #[inline]
     fn set(&mut self, property: Property, octets: &'a [u8]) {
         match property {
             Property::ContentType => self.content_type = Some(octets),

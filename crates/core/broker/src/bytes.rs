@@ -54,6 +54,7 @@ impl ByteWriter for Vec<u8> {
         self.push(value);
     }
 
+    #[inline]
     fn put_number(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.push(value as u8 | 0x80);
@@ -118,6 +119,7 @@ impl<'a> ByteReader<'a> {
         }
     }
 
+    #[inline]
     pub fn number(&mut self) -> Result<u64, Undecodable> {
         // Most numbers are short.
         if let [byte @ 0..0x80, rest @ ..] = self.rest {
@@ -164,6 +166,7 @@ impl<'a> ByteReader<'a> {
         std::mem::take(&mut self.rest)
     }
 
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], Undecodable> {
         let length = self.number()?;
         self.take(usize::try_from(length).map_err(|_| Undecodable("length"))?)

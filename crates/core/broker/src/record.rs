@@ -438,6 +438,9 @@ impl<'a> Record<'a> {
         let flags = u16::from_le_bytes([reader.u8()?, reader.u8()?]);
         let has = |bit: u16| flags & bit != 0;
         let language = Language(reader.u8()?);
+        if flags & !(PERSISTENT | NAMESPACE) == 0 {
+            return Record::decode_plain(reader, language, flags);
+        }
         let priority = if has(PRIORITY) {
             Some(reader.u8()?)
         } else {
@@ -521,13 +524,7 @@ impl<'a> Record<'a> {
         } else {
             (None, None, None)
         };
-        let start = reader.u32()?;
-        let length = reader.u32()?;
-        let native = reader.rest();
-        let end = start.checked_add(length).ok_or(Undecodable("body"))?;
-        if end as usize > native.len() {
-            return Err(Undecodable("body"));
-        }
+        let (body, native) = decode_native(reader)?;
         let envelope = Envelope {
             language,
             persistent: has(PERSISTENT),
@@ -553,7 +550,30 @@ impl<'a> Record<'a> {
             replay,
             first_name,
             due_queues,
-            body: start..end,
+            body,
+        };
+        Ok(Record { envelope, native })
+    }
+
+    /// Most records have no optional field, and each delivery decodes one.
+    #[inline(always)]
+    fn decode_plain(
+        mut reader: ByteReader<'a>,
+        language: Language,
+        flags: u16,
+    ) -> Result<Record<'a>, Undecodable> {
+        let received = Millis(reader.number()?);
+        let namespace = match flags & NAMESPACE {
+            0 => NamespaceId::default(),
+            _ => NamespaceId(reader.number()?),
+        };
+        let (address, key) = (reader.str()?, reader.str()?);
+        let (body, native) = decode_native(reader)?;
+        let envelope = Envelope {
+            persistent: flags & PERSISTENT != 0,
+            namespace,
+            body,
+            ..Envelope::new(language, address, key, received)
         };
         Ok(Record { envelope, native })
     }
@@ -572,9 +592,19 @@ impl<'a> Record<'a> {
         out
     }
 
+    #[inline]
     pub fn body(&self) -> &'a [u8] {
         &self.native[self.envelope.body.start as usize..self.envelope.body.end as usize]
     }
+}
+
+/// The range of the body, and the native bytes.
+#[inline(always)]
+fn decode_native(mut reader: ByteReader<'_>) -> Result<(Range<u32>, &[u8]), Undecodable> {
+    let (start, length, native) = (reader.u32()?, reader.u32()?, reader.rest());
+    let end = start.checked_add(length);
+    let end = end.filter(|end| *end as usize <= native.len());
+    Ok((start..end.ok_or(Undecodable("body"))?, native))
 }
 
 type FurtherFields<'a> = (Option<ReplayMark>, Option<MessageRef>, Option<&'a [u8]>);

@@ -493,6 +493,7 @@ impl Store {
     }
 
     /// A cached record.
+    #[inline]
     pub fn record(&self, id: RecordId) -> Option<&[u8]> {
         self.tail
             .record(id)

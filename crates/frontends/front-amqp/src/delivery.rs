@@ -222,7 +222,7 @@ impl AmqpConnection {
 
 /// # Panics
 /// If the record cannot be read. Records named by an event are readable while it is handled.
-#[inline]
+#[inline(always)]
 fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Result<Record<'c>, Undecodable> {
     let records = scope.cx.records;
     let bytes = records

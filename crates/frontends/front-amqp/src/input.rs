@@ -160,6 +160,7 @@ impl AmqpInput {
     /// The first frame of the input, if an alarm is raised. Then a frame that belongs to a message
     /// stays unread, because the buffered messages of many connections could otherwise fill the
     /// memory that consumers need to drain queues. The same holds for the first frame of a message beyond a rate.
+    #[inline(always)]
     fn frame_during_alarm<'b>(
         &self,
         input: &'b [u8],
@@ -172,6 +173,17 @@ impl AmqpInput {
         {
             return None;
         }
+        self.first_frame(input, has_alarm, connection, scope)
+    }
+
+    #[inline(never)]
+    fn first_frame<'b>(
+        &self,
+        input: &'b [u8],
+        has_alarm: bool,
+        connection: &AmqpConnection,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Option<NextFrame<'b>> {
         let Ok(Split::Whole { frame, consumed }) = Frame::split(input, self.machine.frame_max())
         else {
             // The codec waits for the rest, or reports the error.

@@ -57,6 +57,7 @@ pub struct IndexSummary {
 }
 
 impl IndexSummary {
+    #[inline(always)]
     pub(crate) fn of(envelope: &Envelope<'_>, mut tag_hash: u32) -> IndexSummary {
         let mut flags = EntryFlags::default();
         if envelope.persistent {
@@ -157,7 +158,7 @@ impl Destinations {
     }
 
     /// The destinations in one shard; `None` if there are none.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn within(all: &[Destination], shard: ShardId) -> Option<Destinations> {
         if let [only] = all {
             return (only.shard() == shard).then_some(Destinations::One(*only));
@@ -287,6 +288,7 @@ impl MessageBatch {
 
     /// Adds a message and returns its slot. The parts of `native` are written back to back after
     /// the envelope.
+    #[inline(always)]
     pub(crate) fn push(
         &mut self,
         envelope: &Envelope<'_>,

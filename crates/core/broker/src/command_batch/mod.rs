@@ -220,6 +220,7 @@ impl CommandBatch {
         self.read_record_bytes = BatchSize::record_bytes_of_read(bytes);
     }
 
+    #[inline]
     pub fn push(&mut self, session: SessionId, command: Command) {
         if self.commands.is_empty() {
             self.commands.reserve(self.expected_commands);

@@ -366,6 +366,7 @@ impl DeliveryStep<'_> {
         }
     }
 
+    #[inline(always)]
     pub fn must_expire(
         &self,
         queue: &QueueDispatch,

@@ -364,6 +364,7 @@ fn next_browsed(known: &QueueState, browser: &Consumer) -> Option<Position> {
 }
 
 /// The group of a message; `None` if the record is undecodable.
+#[inline(always)]
 pub(super) fn message_group_of(entry: IndexEntry, bytes: &[u8]) -> Option<MessageGroup> {
     if !entry.flags().has(EntryFlags::MESSAGE_GROUP) {
         return None;
@@ -372,6 +373,7 @@ pub(super) fn message_group_of(entry: IndexEntry, bytes: &[u8]) -> Option<Messag
 }
 
 /// Whether the group of a message allows its delivery to the requester.
+#[inline(always)]
 pub(super) fn is_available_to(
     queue: &mut QueueDispatch,
     requester: MessageRequester,

@@ -367,6 +367,7 @@ impl DeliveryStep<'_> {
 }
 
 /// Whether a consumer is allowed to receive messages now, apart from its credit.
+#[inline(always)]
 pub(super) fn is_served(
     queue: &QueueDispatch,
     id: ConsumerId,

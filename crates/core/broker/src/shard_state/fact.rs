@@ -173,6 +173,7 @@ impl From<WorkerFact> for Fact {
 
 impl Fact {
     /// Appends the fact to `facts`. If it continues the range of the last one, the two are merged.
+    #[inline(always)]
     pub fn join(self, facts: &mut Vec<Fact>) {
         match (facts.last_mut(), &self) {
             (

@@ -296,6 +296,7 @@ impl ShardState {
         self.queues.get(&queue).map(Box::as_ref)
     }
 
+    #[inline(always)]
     pub fn message(&self, entry: IndexEntry) -> MessageRef {
         entry.message(self.shard)
     }

@@ -175,6 +175,7 @@ impl LogEntryBuilder {
     }
 
     /// Sets the meta of a record, which names its queues; opaque here. Call it once per slot.
+    #[inline]
     pub fn set_meta(&mut self, slot: RecordSlot, meta: &[u8]) -> Result<(), LogEntryFull> {
         if self.bytes() + meta.len() > LOG_ENTRY_BYTES_MAX {
             return Err(LogEntryFull);
@@ -229,6 +230,7 @@ impl LogEntryBuilder {
     }
 
     /// The bytes of all sections so far.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.records.len() - self.padding
             + self.metas.len()

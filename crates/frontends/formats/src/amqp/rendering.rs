@@ -74,6 +74,7 @@ impl AddedHeaders {
     }
 
     /// Whether a message with these properties stays as it is.
+    #[inline]
     fn are_none(self, raw: &[u8]) -> bool {
         let is_count = |name: &[u8]| {
             [ACQUIRED_COUNT, DELIVERY_COUNT]
@@ -241,11 +242,21 @@ fn with_long_key(raw: &[u8], key: &str) -> Option<Vec<u8>> {
 }
 
 /// The properties as consumers see them; `None` if they are unchanged.
+#[inline]
 fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<Vec<u8>> {
     let is_as_sent = envelope.deaths.is_empty() && envelope.annotations.is_none();
     if is_as_sent && envelope.delivery_time.is_none() && added.are_none(raw) {
         return None;
     }
+    rewritten(raw, envelope, added, is_as_sent)
+}
+
+fn rewritten(
+    raw: &[u8],
+    envelope: &Envelope<'_>,
+    added: AddedHeaders,
+    is_as_sent: bool,
+) -> Option<Vec<u8>> {
     let mut properties = PropertiesRef::trusted(raw).to_properties();
     let table = properties.headers.unwrap_or_default();
     let delay = table.find(DELAY).map(value_of);

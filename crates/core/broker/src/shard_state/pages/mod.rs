@@ -272,16 +272,20 @@ impl IndexPages {
     /// The first live position at or after `from`. Reads no entry.
     pub fn next_live(&self, from: Position) -> Option<Position> {
         if from < self.tail_first {
-            let start = self.page_of(from).map_or(from, |(first, _)| first);
-            for (first, page) in self.closed.range(start..) {
+            let live_in = |(first, page): (Position, &IndexPage)| {
                 let at = from.0.saturating_sub(first.0) as usize;
                 let clear = match &page.settled {
                     Some(bits) => bits.first_clear(at),
                     None => at,
                 };
-                if clear < usize::from(page.length) {
-                    return Some(Position(first.0 + clear as u64));
-                }
+                (clear < usize::from(page.length)).then_some(Position(first.0 + clear as u64))
+            };
+            let found = self.page_of(from).and_then(live_in).or_else(|| {
+                let mut later = self.closed.range(from..);
+                later.find_map(|(first, page)| live_in((*first, page)))
+            });
+            if found.is_some() {
+                return found;
             }
         }
         let at = from.0.saturating_sub(self.tail_first.0) as usize;
