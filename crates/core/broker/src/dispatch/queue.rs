@@ -2,6 +2,7 @@
 //! messages.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 
 use super::ack_deadlines::AckDeadlines;
 use super::brakes::QueueBrake;
@@ -453,8 +454,31 @@ impl QueueDispatch {
         }
     }
 
-    /// Drops the state of a settled position.
-    pub fn forget(&mut self, position: Position) {
+    /// Drops the state of settled positions.
+    pub fn forget_range(&mut self, range: &Range<Position>) {
+        let (length, before) = (range.end.0 - range.start.0, self.outstanding.len());
+        // One pass over the table is cheaper than a search for each of many.
+        if length.saturating_mul(8) >= self.outstanding.capacity() as u64
+            && self.ready_bytes.is_none()
+            && self.message_groups.is_none()
+        {
+            self.outstanding.retain(|position, out| {
+                !(matches!(out, OutstandingState::Settling) && range.contains(position))
+            });
+            if (before - self.outstanding.len()) as u64 == length {
+                return;
+            }
+        }
+        if length <= self.outstanding.len() as u64 {
+            (range.start.0..range.end.0).for_each(|at| self.forget(Position(at)));
+        } else {
+            let mut gone: Vec<_> = self.outstanding.keys().copied().collect();
+            gone.retain(|position| range.contains(position));
+            gone.into_iter().for_each(|at| self.forget(at));
+        }
+    }
+
+    fn forget(&mut self, position: Position) {
         let was = self.set_outstanding(position, None);
         if let Some(bytes) = &mut self.ready_bytes {
             bytes.forget(position);

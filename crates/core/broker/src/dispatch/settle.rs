@@ -356,15 +356,7 @@ impl Dispatch {
             SettleReason::Moved | SettleReason::InTransit => {}
         }
         let was_out = state.outstanding.len();
-        if range.end.0 - range.start.0 <= state.outstanding.len() as u64 {
-            for position in range.start.0..range.end.0 {
-                state.forget(Position(position));
-            }
-        } else {
-            let mut gone: Vec<_> = state.outstanding.keys().copied().collect();
-            gone.retain(|position| range.contains(position));
-            gone.into_iter().for_each(|at| state.forget(at));
-        }
+        state.forget_range(&range);
         if reason == SettleReason::Purged {
             let others = count.saturating_sub((was_out - state.outstanding.len()) as u64);
             state.purging = state.purging.saturating_sub(others);
