@@ -4,7 +4,7 @@ import type { Diagnosis, DiskOwner, Finding } from './answers';
 import { get } from './api';
 import { faultText } from './bridges';
 import { bytes } from './format';
-import { exchangeName, type Kind, kindOfQueue } from './objects';
+import { exchangeName, type Kind, kindOfQueue, withVhost } from './objects';
 import { to } from './route.svelte';
 import { t, translated, type Word } from './words.svelte';
 
@@ -103,20 +103,21 @@ export function subjectOf({
   if ((code === 'damage_reported' || code === 'unread_removed') && target)
     return {
       kind: 'disk',
-      name: vhost && vhost !== '/' ? `${target} (${vhost})` : target,
+      name: withVhost(target, vhost),
       href: to(['disk']),
     };
   if (vhost && bridge && target)
-    return { kind: 'bridge', name: target, href: to(['bridges', vhost, bridge, target]) };
+    return { kind: 'bridge', name: withVhost(target, vhost), href: to(['bridges', vhost, bridge, target]) };
   if (vhost && queue) {
     const href = code === 'dead_letters' ? to(['dead-letters']) : to(['queues', vhost, queue]);
-    return { kind: kindOfQueue(queue, undefined), name: queue, href };
+    return { kind: kindOfQueue(queue, undefined), name: withVhost(queue, vhost), href };
   }
   if (vhost && exchange !== undefined) {
     const name = exchangeName(exchange);
-    return { kind: 'exchange', name, href: to(['exchanges', vhost, name]) };
+    return { kind: 'exchange', name: withVhost(name, vhost), href: to(['exchanges', vhost, name]) };
   }
-  if (vhost && group) return { kind: 'group', name: group, href: to(['groups', vhost, group]) };
+  if (vhost && group)
+    return { kind: 'group', name: withVhost(group, vhost), href: to(['groups', vhost, group]) };
   return undefined;
 }
 

@@ -6,6 +6,7 @@ import type {
   RabbitMember as Member,
   RabbitNode as Node,
 } from './answers';
+import { printableName } from './printable';
 import { t } from './words.svelte';
 
 export type { Connection, Destination, Member, Node };
@@ -51,6 +52,11 @@ export function protocolName({ protocol }: Pick<Connection, 'protocol'>): string
 /** The default exchange has a name in paths only. */
 export function exchangeName(name: string): string {
   return name === '' ? 'amq.default' : name;
+}
+
+/** For a list without a column of virtual hosts, because several of them may have the same name. */
+export function withVhost(name: string, vhost: string | null | undefined): string {
+  return vhost && vhost !== '/' ? `${printableName(name)} (${printableName(vhost)})` : name;
 }
 
 /** Whose messages a queue keeps, if JMS clients did not name it themselves. */

@@ -20,7 +20,7 @@ export function scrollsByKeys(region: HTMLElement): () => void {
   });
   for (const element of [region, ...region.children]) observer.observe(element);
   const changes = new MutationObserver(() => labelCells(region));
-  changes.observe(region, { subtree: true, childList: true });
+  changes.observe(region, { subtree: true, childList: true, characterData: true });
   labelCells(region);
   return () => [observer, changes].forEach((one) => one.disconnect());
 }

@@ -3,6 +3,7 @@
   import { readable } from '../lib/body';
   import { bytes, count } from '../lib/format';
   import { asDeadLetter, type StoredMessage, type TransferOrder } from '../lib/messages';
+  import { withVhost } from '../lib/objects';
   import { rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
@@ -121,7 +122,11 @@
           </th>
           {#if hasPlaces}
             {const { kind, name } = $derived(place(message))}
-            <td class="place"><a class="name" href={to([kind, message.vhost ?? vhost, name])}>{name}</a></td>
+            <td class="place">
+              <a class="name" href={to([kind, message.vhost ?? vhost, name])}>
+                {withVhost(name, message.vhost)}
+              </a>
+            </td>
           {/if}
           <td class="beginning"><code class="name">{beginning(message)}</code></td>
           <td class="key"><span class="name">{message.routing_key}</span></td>

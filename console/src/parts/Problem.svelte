@@ -3,6 +3,7 @@
   import { now } from '../lib/clock';
   import { contentsOf, type Finding, pageOfOwner, problemOf, valuesOf } from '../lib/diagnosis';
   import { bytes, duration, exactTime } from '../lib/format';
+  import { withVhost } from '../lib/objects';
   import { t, translated, wordOr } from '../lib/words.svelte';
   import NextSteps from './NextSteps.svelte';
 
@@ -28,9 +29,11 @@
     {/each}
     {#each finding.owners ?? [] as owner, at (at)}
       <small class="line">
-        <a class="name" href={pageOfOwner(owner)}>{t(`owner.${owner.kind}`)} {owner.name}</a> · {bytes(
-          owner.bytes,
-        )}
+        <a class="name" href={pageOfOwner(owner)}>
+          {t(`owner.${owner.kind}`)}
+          {withVhost(owner.name ?? '', owner.vhost)}
+        </a>
+        · {bytes(owner.bytes)}
       </small>
     {/each}
   </span>

@@ -4,7 +4,7 @@
   import { rate } from '../lib/format';
   import type { Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
-  import { type Destination, pageOf } from '../lib/objects';
+  import { type Destination, pageOf, withVhost } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import KindMark from './KindMark.svelte';
@@ -37,9 +37,10 @@
   {/if}
   <ol>
     {#each rows ?? [] as row, at (at)}
+      {const name = $derived(withVhost(row.name, row.vhost))}
       <li>
         <KindMark kind={row.kind} />
-        <a class="name" href={to(pageOf(row))} title={row.name}>{row.name}</a>
+        <a class="name" href={to(pageOf(row))} title={name}>{name}</a>
         {#if hasGrowth && growth(row) >= GROWTH_MIN}
           <small class="number" title={t('top.growth')}>+{rate(growth(row))}</small>
         {/if}
