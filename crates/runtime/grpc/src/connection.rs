@@ -139,7 +139,7 @@ async fn accept_calls(
             connection.graceful_shutdown();
         }
         while let Some((request, responder)) = ready!(connection.poll_accept(cx)).transpose()? {
-            tokio::task::spawn_local(calls::serve(Rc::clone(session), request, responder));
+            calls::start((Rc::clone(session), request, responder));
         }
         Poll::Ready(Ok(()))
     })

@@ -6,7 +6,7 @@ mod produce;
 mod renewal;
 mod telemetry;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::time::Instant;
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use http_types::Request;
+use tokio::sync::oneshot;
 use tonic::{Code as CallCode, Status as CallStatus};
 
 pub use renewal::RenewedLeases;
@@ -25,10 +26,22 @@ use crate::limits;
 use crate::proto::{self, HeartbeatResponse, Status, code};
 use crate::session::{CloseOnPanic, GrpcSession};
 use crate::translate::decode::{self, decoded};
-use crate::translate::metadata::CallMetadata;
+use crate::translate::metadata::{CallMetadata, header};
 use crate::translate::{names, route};
 
 const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
+const SPARE_TASKS_MAX: usize = 128;
+
+type AcceptedCall = (
+    Rc<GrpcSession>,
+    Request<RecvStream>,
+    SendResponse<GrpcReply>,
+);
+
+thread_local! {
+    /// Tasks that wait for another call. A new one is a large and aligned allocation, into which its state is copied.
+    static SPARE_TASKS: RefCell<Vec<oneshot::Sender<AcceptedCall>>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Those with one request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,12 +90,30 @@ impl GrpcMethod {
     }
 }
 
-/// The task of one call. It ends when the client cancels the call.
-pub async fn serve(
-    session: Rc<GrpcSession>,
-    request: Request<RecvStream>,
-    mut responder: SendResponse<GrpcReply>,
-) {
+/// Gives a call a task of its own. Calls begin in this order.
+pub fn start(mut call: AcceptedCall) {
+    while let Some(task) = SPARE_TASKS.with_borrow_mut(Vec::pop) {
+        match task.send(call) {
+            Ok(()) => return,
+            Err(returned) => call = returned,
+        }
+    }
+    tokio::task::spawn_local(async move {
+        loop {
+            serve(call).await;
+            if SPARE_TASKS.with_borrow(Vec::len) >= SPARE_TASKS_MAX {
+                return;
+            }
+            let (task, next) = oneshot::channel();
+            SPARE_TASKS.with_borrow_mut(|spare| spare.push(task));
+            let Ok(next) = next.await else { return };
+            call = next;
+        }
+    });
+}
+
+/// Ends at once if the client cancels the call.
+async fn serve((session, request, mut responder): AcceptedCall) {
     let response = tokio::select! {
         biased;
         response = answer(session, request) => response,
@@ -97,7 +128,7 @@ async fn answer(session: Rc<GrpcSession>, request: Request<RecvStream>) -> GrpcR
     let (head, body) = request.into_parts();
     let name = head.uri.path().strip_prefix(SERVICE).unwrap_or_default();
     let method = GrpcMethod::named(name);
-    let encoding = head.headers.get("grpc-encoding");
+    let encoding = header(&head.headers, "grpc-encoding");
     let lacking = if method.is_none() && name != "Telemetry" {
         Some("Troika does not have this method")
     } else {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use http_types::HeaderMap;
+use http_types::{HeaderMap, HeaderValue};
 use remoting::grpc::{SIGNED_DATE, date_signature, is_date_signed_with};
 use remoting::outgoing::AccessKeys;
 use remoting::signature::{ACCESS_KEY, SIGNATURE};
@@ -37,18 +37,21 @@ pub struct CallSignature {
     hex: String,
 }
 
+/// The first value of a name in lower case. A call has few headers, so this is faster than to hash the name.
+pub fn header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h HeaderValue> {
+    let found = headers.iter().find(|(key, _)| key.as_str() == name);
+    found.map(|(_, value)| value)
+}
+
 impl CallMetadata {
     pub fn of(headers: &HeaderMap) -> Result<CallMetadata, Status> {
         let text = |name: &str| {
-            let value = headers.get(name).map(|value| value.as_bytes());
+            let value = header(headers, name).map(|value| value.as_bytes());
             let value = value.filter(|value| value.len() <= HEADER_BYTES_MAX);
             value.and_then(|value| str::from_utf8(value).ok())
         };
-        let is_long = |name: &str| {
-            headers
-                .get(name)
-                .is_some_and(|it| it.len() > HEADER_BYTES_MAX)
-        };
+        let is_long =
+            |name: &str| header(headers, name).is_some_and(|it| it.len() > HEADER_BYTES_MAX);
         let client_id = text("x-mq-client-id").filter(|id| !id.trim().is_empty());
         let client_id = client_id.ok_or_else(|| {
             let message = format!(
@@ -57,10 +60,8 @@ impl CallMetadata {
             Status::new(code::CLIENT_ID_REQUIRED, message)
                 .at_if(is_long("x-mq-client-id"), limits::HEADER)
         })?;
-        let signature = match headers
-            .get("authorization")
-            .is_some_and(|value| !value.is_empty())
-        {
+        let is_signed = header(headers, "authorization").is_some_and(|value| !value.is_empty());
+        let signature = match is_signed {
             true => {
                 let parts = text("authorization").zip(text("x-mq-date-time"));
                 let parsed = parts.and_then(|(text, date)| CallSignature::parse(text, date));
