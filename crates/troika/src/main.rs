@@ -39,7 +39,7 @@ mod start_summary;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use cli::OnServer;
 use cli::failure::CommandFailure;
@@ -241,10 +241,30 @@ fn parse(words: Vec<OsString>) -> Result<Cli, CommandFailure> {
     if let Some(text) = help::hint(&words) {
         return Err(CommandFailure { text, exit_code: 2 });
     }
+    if let Some(verb) = frequent_verb(&words) {
+        let (verb, server) = (Some(verb), cli::ServerOptions::local(None, None));
+        return Ok(Cli { verb, server });
+    }
     let mut command = help::with_groups(Cli::command());
     let matches = command.try_get_matches_from_mut(words);
     let parsed = Cli::from_arg_matches_mut(&mut matches.unwrap_or_else(|error| error.exit()));
     Ok(parsed.unwrap_or_else(|error| error.format(&mut command).exit()))
+}
+
+/// Reads a command that scripts run often. Building the options of all commands would take longer than its work.
+/// `None` for any other command, for help and for wrong usage.
+fn frequent_verb(words: &[OsString]) -> Option<Verb> {
+    fn options<T: Args>(words: &[OsString]) -> Option<T> {
+        let command = T::augment_args(Command::new("troika").args_override_self(true));
+        T::from_arg_matches_mut(&mut command.try_get_matches_from(&words[1..]).ok()?).ok()
+    }
+    match words.get(1)?.to_str()? {
+        "status" => options(words).map(Verb::Status),
+        "list" => options(words).map(Verb::List),
+        "send" => options(words).map(Verb::Send),
+        "receive" => options(words).map(Verb::Receive),
+        _ => None,
+    }
 }
 
 /// `cargo run --release` builds and starts a server, so that one command is enough for a first try.
@@ -351,4 +371,19 @@ fn the_version_begins_with_the_number_of_the_release() {
     let text = Cli::command().render_version();
     let words: Vec<&str> = text.split_whitespace().take(2).collect();
     assert_eq!(words, ["troika", env!("CARGO_PKG_VERSION")]);
+}
+
+#[test]
+fn a_frequent_command_is_read_alone_if_the_whole_parser_accepts_it() {
+    for (line, is_accepted) in [
+        ("troika status --data-dir a --data-dir b", true),
+        ("troika list queues", true),
+        ("troika status --help", false),
+        ("troika status --profile a --data-dir b", false),
+        ("troika list nothing", false),
+    ] {
+        let words = Vec::from_iter(line.split(' ').map(OsString::from));
+        assert_eq!(frequent_verb(&words).is_some(), is_accepted, "{line}");
+        assert_eq!(Cli::try_parse_from(words).is_ok(), is_accepted, "{line}");
+    }
 }
