@@ -10,8 +10,8 @@ use super::failure::SimResult;
 use super::message::LARGE_EVERY;
 use super::node::{InjectedBug, SimSetup};
 use super::queues::SimQueue;
-use super::run_all;
 use super::scenario::SimScenario;
+use super::{assert_detected, run_all};
 
 const STEPS: u64 = 50;
 const TARGETS: [SimQueue; 4] = [
@@ -83,17 +83,11 @@ fn crashes_beside_omitted_records() {
         "crash with a compacted segment",
     ];
     run_all(0..24, &expected, "crashes_beside_omitted", |seed| {
-        let counters = run(seed, InjectedBug::NoBug)?;
-        println!("seed {seed}: {counters:?}");
-        Ok(counters)
+        run(seed, InjectedBug::NoBug)
     });
 }
 
 #[test]
 fn a_log_that_omits_unacknowledged_records_is_detected() {
-    for seed in 0..3 {
-        let outcome = std::panic::catch_unwind(|| run(seed, InjectedBug::EarlyOmissions));
-        println!("{outcome:?}");
-        assert!(!matches!(outcome, Ok(Ok(_))), "seed {seed}");
-    }
+    assert_detected(InjectedBug::EarlyOmissions, 3, 0..4, run);
 }

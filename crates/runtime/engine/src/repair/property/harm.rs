@@ -114,7 +114,8 @@ impl Harm {
             let (mut head, mut record) = (entry.start + HEADER_BYTES, entry.records);
             while head < entry.facts {
                 let end = record + number_at(&bytes, head + 4);
-                if is_lost || is_hit(record..end) {
+                // An omitted record has no message to lose.
+                if record < end && (is_lost || is_hit(record..end)) {
                     numbers.insert(number_in(&bytes[record..end]));
                 }
                 (head, record) = (head + 16 + number_at(&bytes, head + 12), end);
