@@ -77,11 +77,7 @@ fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
 
 #[test]
 fn crashes_beside_omitted_records() {
-    let expected = [
-        "omitted record replayed",
-        "acknowledgement of an omitted record lost",
-        "crash with a compacted segment",
-    ];
+    let expected = ["omitted record replayed", "crash with a compacted segment"];
     run_all(0..24, &expected, "crashes_beside_omitted", |seed| {
         run(seed, InjectedBug::NoBug)
     });

@@ -10,7 +10,7 @@ use broker::command_batch::{
 use broker::event::{CommandAnswer, Event};
 use broker::id::{
     ConsumerGroupId, ConsumerId, Durability, Millis, NamespaceId, PartitionId, Position, QueueId,
-    SessionId, Token,
+    SessionId, ShardId, Token,
 };
 use broker::record::{Envelope, Record};
 use broker::topology::{
@@ -590,4 +590,43 @@ impl Clients {
         };
         self.node.event_loop.commands.push(SESSION, set);
     }
+}
+
+#[test]
+fn an_omitted_record_is_settled_wherever_the_log_is_torn() {
+    let mut ends = BTreeSet::new();
+    for seed in 0..80 {
+        let disk = SimDisk::new();
+        let mut node = SimNode::start(&disk, START).unwrap();
+        let spec = QueueSpec::new("work", Durability::Durable);
+        node.change(TopologyChange::DeclareQueue(spec));
+        let queue = node.queue("work").unwrap();
+        let before = node.event_loop.engine.node().applied().0;
+        // Three entries: two messages, and the acknowledgement of the first.
+        for number in [1, 2] {
+            node.publish(number, TRANSIENT_BYTES, 0, &[Destination::Queue(queue)]);
+            node.event_loop.turn(|_| Alarms::NONE).unwrap();
+        }
+        let settle = Command::Settle {
+            queue,
+            positions: Positions::One(Position(0)),
+            outcome: DeliveryOutcome::Accept,
+        };
+        node.event_loop.commands.push(SESSION, settle);
+        node.event_loop.turn(|_| Alarms::NONE).unwrap();
+        disk.cut_power_at(disk.steps() + 1 + seed % 4);
+        node.event_loop.engine.records.store.step();
+        let disk = disk.crash(CrashLoss::Some(seed));
+        let inspection = store::inspect(Arc::new(disk.clone())).unwrap();
+        let last = inspection.replay().last().unwrap().unwrap();
+        let end = last.index().number() - before;
+        drop(inspection);
+        let mut node = SimNode::start(&disk, START).unwrap();
+        let expected = Vec::from_iter((end >= 2).then_some(2));
+        let count = node.event_loop.engine.node().message_count(ShardId::LOG);
+        assert_eq!(count, expected.len() as u64, "seed {seed}");
+        assert_eq!(node.contents()["work"], expected, "seed {seed}");
+        ends.insert(end);
+    }
+    assert!(ends.is_superset(&[0, 1, 3].into()), "{ends:?}");
 }
