@@ -16,7 +16,7 @@ use super::keys::{FilterKeys, Probe, ValueHash};
 use crate::properties::Properties;
 
 /// The nodes of the maps for one key of a filter.
-const KEY_BYTES: u64 = 200;
+const KEY_BYTES: u64 = 256;
 
 /// Items with filters, in the order of their ids.
 #[derive(Clone, Debug)]
