@@ -29,9 +29,9 @@
     {/each}
     {#each finding.owners ?? [] as owner, at (at)}
       <small class="line">
-        <a class="name" href={pageOfOwner(owner)}>
+        <a href={pageOfOwner(owner)}>
           {t(`owner.${owner.kind}`)}
-          {withVhost(owner.name ?? '', owner.vhost)}
+          <span class="name">{withVhost(owner.name ?? '', owner.vhost)}</span>
         </a>
         · {bytes(owner.bytes)}
       </small>
