@@ -78,7 +78,7 @@
       </label>
     {/if}
     <label><span>{t('routing_key')}</span><input bind:value={key} spellcheck="false" /></label>
-    <Pairs label={t('arguments')} bind:pairs={given} known={['x-match']} />
+    <Pairs label={t('arguments')} bind:pairs={given} known={['x-match']} hasHeaders />
     <div class="buttons">
       <button type="button" onclick={onclose}>{t('cancel')}</button>
       <button class="primary" disabled={action.isRunning}>{t('binding.add')}</button>

@@ -8,8 +8,10 @@
     pairs: Pair[];
     /** Names that the server knows. With them, the name of a setting chooses its type. */
     known?: readonly string[];
+    /** Other names are the user's own, such as `api-version`, and choose no type. */
+    hasHeaders?: boolean;
   }
-  let { label, pairs = $bindable(), known = [] }: Props = $props();
+  let { label, pairs = $bindable(), known = [], hasHeaders = known.length === 0 }: Props = $props();
   const id = $props.id();
 
   const EMPTY: Pair = { name: '', value: '', type: 'text' };
@@ -21,7 +23,7 @@
   }
 
   function renamed(at: number, old: Pair, name: string) {
-    const hasOtherType = known.length > 0 && usualType(name) !== usualType(old.name);
+    const hasOtherType = !hasHeaders && usualType(name) !== usualType(old.name);
     edited(at, { name, type: hasOtherType ? usualType(name) : old.type });
   }
 
