@@ -265,13 +265,16 @@
     {#if found.messages.length === 0}
       <p class="empty">{t('messages.none')}</p>
     {:else}
-      <MessageList
-        messages={found.messages}
-        vhost={source?.vhost ?? asked.vhost}
-        queue={source?.queue}
-        ontransfer={(order) => (ordered = order)}
-        hasPlaces={found.messages[0]?.vhost !== undefined}
-      />
+      <!-- Another queue has rows with the same ids, which must not inherit a selection. -->
+      {#key `${source?.vhost}\n${source?.queue}`}
+        <MessageList
+          messages={found.messages}
+          vhost={source?.vhost ?? asked.vhost}
+          queue={source?.queue}
+          ontransfer={(order) => (ordered = order)}
+          hasPlaces={found.messages[0]?.vhost !== undefined}
+        />
+      {/key}
     {/if}
     {#if !found.isComplete && source}
       {const from = $derived(source)}
