@@ -174,7 +174,7 @@
         {#if !transfer.isFinished}
           <button
             class={isLoss ? 'danger' : 'primary'}
-            disabled={!counted || !isConfirmed || asking.isRunning}
+            disabled={!(counted || isUnbounded) || !isConfirmed || asking.isRunning}
           >
             {t(transfer.done > 0 || transfer.isUncertain ? 'move.continue' : verb)}
           </button>
