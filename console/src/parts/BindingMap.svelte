@@ -93,6 +93,7 @@
 {#if removed}
   {const binding = $derived(removed)}
   <Confirm
+    vhost={binding.vhost}
     title={t('binding.remove.title')}
     loss={t('binding.remove.loss', {
       source: binding.source,

@@ -60,6 +60,7 @@
 {#if removed}
   {const row = $derived(removed)}
   <Confirm
+    vhost={row.vhost}
     title={t('topic_permissions.remove.title')}
     loss={t('topic_permissions.remove.loss', { user, exchange: exchangeName(row.exchange) })}
     verb={t('binding.remove')}
