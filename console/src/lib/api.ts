@@ -88,6 +88,8 @@ export async function request<T>(
   const [response, text] = await within(isRead ? OF_READS : OF_CHANGES, async (givenUp) => {
     const response = await fetch(`api${url}`, {
       method,
+      // An `ETag` covers only the settings of an object, so a proxy's 304 would freeze its numbers.
+      cache: 'no-store',
       signal: signal ? AbortSignal.any([signal, givenUp]) : givenUp,
       headers: { 'X-Troika-Token': token, ...headers },
       body: body instanceof Blob ? body : (JSON.stringify(body) ?? null),
