@@ -1,1 +1,0 @@
-import{An as e,Fn as t,Hn as n,Mn as r,Pn as i,Vn as a,Wn as o,_n as s,gn as c,x as l,yn as u}from"../console.js";var d=u(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(u,f){n(f,!0);var p=d(),m=r(p),h=i(m,!0),g=t(m,2);l(g,{get text(){return f.text}}),o(p),e(e=>c(h,e),[()=>f.text.trimEnd()]),s(u,p),a()}export{f as t};

@@ -1,1 +1,0 @@
-import{An as e,En as t,Hn as n,Nn as r,Pn as i,Vn as a,_n as o,dn as s,fn as c,gn as l,jt as u,vn as d,yn as f}from"../console.js";var p=f(`<p class="verdict warning name svelte-1tjssyd" role="note"> </p>`);function m(f,m){n(m,!0);var h=d(),g=r(h);s(g,17,()=>m.warnings,c,(n,r)=>{var a=p(),s=i(a,!0);e(e=>l(s,e),[()=>u(t(r))]),o(n,a)}),o(f,h),a()}export{m as t};
