@@ -159,6 +159,7 @@ test('a translation has all values of its text', () => {
 test('texts within texts are translated, and names are not', () => {
   for (const [english, chinese] of [
     ['no queue "the disk is full"', '队列“the disk is full”不存在'],
+    ['cannot connect: Connection refused (os error 111)', '无法连接：连接被拒绝（系统错误 111）'],
     ['no virtual host "{1}$&"', '虚拟主机“{1}$&”不存在'],
     [
       "ACCESS_REFUSED - configure access to queue 'a' in vhost '/' refused for user 'ann'",

@@ -20,16 +20,22 @@ function isSignOnAnswer(): boolean {
 
 /** `undefined` if only the server knows. */
 let current = $state.raw<User | null | undefined>(isSignOnAnswer() ? undefined : lastUser());
-let signOnFailure = $state.raw<RequestError | undefined>();
+let loginReason = $state.raw<RequestError | undefined>();
 
 function setUser(user: User | null): void {
   current = user;
-  if (user) signOnFailure = undefined;
+  if (user) loginReason = undefined;
   remember('user', user ? JSON.stringify(user) : '');
 }
 
+/** The login page says why it appears, unless the user has logged out. */
+function end(): void {
+  if (current) loginReason = new RequestError(401, 'session_ended', '');
+  setUser(null);
+}
+
 function use(session: Session): void {
-  setToken(session.token, () => setUser(null));
+  setToken(session.token, end);
   setUser(session.user);
 }
 
@@ -37,8 +43,8 @@ export const session = {
   get user(): User | null | undefined {
     return current;
   },
-  get signOnFailure(): RequestError | undefined {
-    return signOnFailure;
+  get loginReason(): RequestError | undefined {
+    return loginReason;
   },
   get isAdministrator(): boolean {
     return has('administrator');
@@ -62,7 +68,7 @@ export async function resume(): Promise<void> {
       await (await import('./sign-on')).finish();
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
-      signOnFailure = error;
+      loginReason = error;
     }
   }
   const resumed = get<Session>('/troika/session').then(use);

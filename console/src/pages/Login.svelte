@@ -32,7 +32,7 @@
   <form onsubmit={submit}>
     <img src="icon.svg" alt="" width="44" height="44" />
     <h1>Troika</h1>
-    <Failure error={action.error ?? session.signOnFailure} />
+    <Failure error={action.error ?? session.loginReason} />
     {#each choices.providers as label, provider (provider)}
       <button type="button" class="primary" disabled={action.isRunning} onclick={() => signOn(provider)}>
         {choices.providers.length > 1 ? label : t('sign_on')}

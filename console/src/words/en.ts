@@ -263,9 +263,9 @@ export const en = {
   'next.start_members': 'Start the missing nodes with their data, or repair the network.',
   'next.replace_member': 'If the data of a node is lost, replace it.',
   'next.take_over':
-    'If they stay stopped, take over on this node’s page Cluster. That can lose confirmed messages.',
+    'If they stay stopped, take over on this node: run troika cluster take-over on its machine, or use the button if the page Cluster has one. That can lose confirmed messages.',
   'next.take_over_on_learner':
-    'If they stay stopped, take over in the console of a learner. That can lose confirmed messages.',
+    'If they stay stopped, take over on a learner: run troika cluster take-over on its machine. That can lose confirmed messages.',
   'next.force_recover':
     'If they are lost for good, force a node with data to serve alone. That can lose confirmed messages.',
   'next.repair_members': 'Free or repair the disks of the members that lag, and check their network.',

@@ -202,8 +202,8 @@ export const reasons: Record<string, string> = {
   'one copy': '一个副本',
   '{} copies': '{1} 个副本',
   'the last leader': '上一任主节点',
-  '{} was ahead of the node that took over, and keeps its data in {}: it may hold confirmed messages that the cluster lacks. `troika restore FOLDER` adds them to the cluster, and with --list shows them':
-    '{1} 的进度曾领先于接管的节点，它的数据保留在 {2}：其中可能有集群缺少的已确认消息。`troika restore FOLDER` 可将它们加入集群，加上 --list 则只列出它们',
+  '{} was ahead of the node that took over, and keeps its data in {}: it may hold confirmed messages that the cluster lacks. To add them to the cluster, run troika restore with that folder on the machine of {}. With --list, it only shows them':
+    '{1} 的进度曾领先于接管的节点，它的数据保留在 {2}：其中可能有集群缺少的已确认消息。要将它们加入集群，请在 {3} 的机器上对该目录运行 troika restore。加上 --list 则只列出它们',
   "{} has other messages under this broker's name, so this slave keeps its own and serves nobody. To follow that master, stop this slave, move its data directory away, and start it. To go on with its messages, stop the other brokers of this name, move their data directories away, and run `troika cluster take-over` here":
     '{1} 以本 Broker 的名称保存着另一批消息，因此本从节点保留自己的消息，不提供服务。要跟随该主节点，请停止本从节点，移走其数据目录后再启动。要继续使用本节点的消息，请停止其他同名 Broker，移走它们的数据目录，再在此执行 `troika cluster take-over`',
   'confirms have only one copy: {} is absent or behind, and this node serves alone':
@@ -344,6 +344,16 @@ export const reasons: Record<string, string> = {
   'member "{}" cannot become a voter: {}': '成员“{1}”不能成为投票成员：{*2}',
   'the sites cannot change: {}': '无法切换站点：{*1}',
   'it is not connected': '它未连接',
+  'no answer within the time-out of {} ms': '在 {1} 毫秒的超时时间内没有响应',
+  'cannot connect: {}': '无法连接：{*1}',
+  'cannot resolve {}: {}': '无法解析 {1}：{*2}',
+  'the connection failed: {}': '连接失败：{*1}',
+  'Connection refused (os error {})': '连接被拒绝（系统错误 {1}）',
+  'Connection reset by peer (os error {})': '连接被对方重置（系统错误 {1}）',
+  'the other side closed the connection': '对方关闭了连接',
+  'the link is too slow: more than {} bytes wait to be sent': '链路太慢：待发送的数据超过 {1} 字节',
+  'the secrets differ: cluster.secret_file must be the same on all nodes':
+    '密钥不一致：所有节点的 cluster.secret_file 必须相同',
   'it has not caught up': '它尚未追上进度',
   'it is a witness, which keeps its vote': '它是见证者，会保留投票权',
   'this answer has only the {} of node {}': '此处只有节点 {2} 的{*1}',

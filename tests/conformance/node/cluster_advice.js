@@ -118,7 +118,7 @@ async function be_told_to_replace_only_with_a_majority() {
   await operate('kill', 2);
   await seeInBoth(page, 'If the data of a node is lost, replace it', '请替换它');
   await operate('kill', 1);
-  await seeInBoth(page, 'take over in the console of a learner', '请在学习节点的控制台上接管');
+  await seeInBoth(page, 'take over on a learner', '请在学习节点上接管');
   await see('Start the missing nodes with their data');
   assert.doesNotMatch(await page.getByRole('main').innerText(), /replace/i);
   // The steps of a replacement that was begun before.
@@ -144,7 +144,7 @@ async function take_over_at_the_second_site() {
   for (const node of VOTERS) await operate('kill', node);
   for (const learner of [BEHIND, AHEAD]) await operate('start', learner);
   await open(hosts[BEHIND], 'cluster');
-  await seeInBoth(page, 'If they stay stopped, take over on this node', '请在本节点的集群页面上接管');
+  await seeInBoth(page, 'If they stay stopped, take over on this node', '请在本节点上接管');
   const later = dialog().getByText(`${hosts[AHEAD]}:25672 has a later log`);
   await until(
     () => later.isVisible(),

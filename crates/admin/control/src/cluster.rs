@@ -137,7 +137,7 @@ pub(super) fn warnings(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
         let fault = format!("has a {} alarm", resource.name());
         about(member, FindingCode::MemberAlarm, &fault)
     });
-    let alarms = status.alarms.iter();
+    let alarms = status.alarms.iter().chain(&status.leaders_alarms);
     let alarms = alarms.filter(|alarm| status.progress.as_ref() != Some(alarm));
     let alarms = alarms.map(|text| Finding::new(FindingCode::ClusterAtRisk, text.clone()));
     let stopped = (knows_lags && status.lacks_storing_majority())
@@ -177,6 +177,7 @@ mod tests {
                 member("c", LagCode::DiskStalled),
                 member("d", LagCode::Disconnected),
             ],
+            leaders_alarms: vec!["e keeps its data".into()],
             ..ClusterStatus::default()
         };
         let found = warnings(&status, 0);
@@ -184,6 +185,7 @@ mod tests {
         let expected = [
             (FindingCode::MemberAbsent, Some("d")),
             (FindingCode::MemberLags, Some("c")),
+            (FindingCode::ClusterAtRisk, None),
         ];
         assert_eq!(Vec::from_iter(found), expected);
     }

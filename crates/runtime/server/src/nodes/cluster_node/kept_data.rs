@@ -68,8 +68,8 @@ fn alarm(node: &str, folders: &str) -> Option<String> {
     (!folders.is_empty()).then(|| {
         format!(
             "{node} was ahead of the node that took over, and keeps its data in {folders}: it may hold \
-             confirmed messages that the cluster lacks. `troika restore FOLDER` adds them to the \
-             cluster, and with --list shows them"
+             confirmed messages that the cluster lacks. To add them to the cluster, run troika restore \
+             with that folder on the machine of {node}. With --list, it only shows them"
         )
     })
 }
