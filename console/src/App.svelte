@@ -41,6 +41,7 @@
   let isMenuOpen = $state(false);
   let failure = $state.raw<RequestError | undefined>();
   const leaving = new Action();
+  const dismiss = () => (leaving.error = undefined);
 
   onMount(async () => {
     try {
@@ -60,7 +61,7 @@
   }
 </script>
 
-<svelte:window onkeydown={key} onhashchange={() => (isMenuOpen = false)} />
+<svelte:window onkeydown={key} onhashchange={() => ((isMenuOpen = false), dismiss())} />
 
 {#if failure && !session.user}
   <main class="alone"><Failure error={failure} /></main>
@@ -116,7 +117,7 @@
     </aside>
     <main id="content" tabindex="-1">
       <Staleness />
-      <Failure error={leaving.error} />
+      <Failure error={leaving.error} onclose={dismiss} />
       {#key route.path.join('\n')}
         {#if !mayOpen(route.path)}
           <p class="empty">{t('page.forbidden')}</p>

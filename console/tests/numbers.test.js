@@ -56,8 +56,16 @@ test('a Chinese time has a space after its number', async () => {
   assert.equal(ago(0, 300_000), '5 分钟前');
 });
 
+const loadObjects = () =>
+  load('lib/objects', { 'words.svelte.ts': 'export const t = String, translated = String;' });
+
+test('one object of a file has its type in the singular', async () => {
+  const { categoryName } = await loadObjects();
+  assert.deepEqual(['users', 'policies', 'key_values'].map(categoryName), ['user', 'policy', 'key value']);
+});
+
 test('versions of protocols read as in their standards', async () => {
-  const { protocolName } = await load('lib/objects', { 'words.svelte.ts': 'export const t = String;' });
+  const { protocolName } = await loadObjects();
   const names = ['AMQP 0-9-1', 'AMQP 1-0', 'Web MQTT 3-1-1', 'stream'];
   assert.deepEqual(
     names.map((protocol) => protocolName({ protocol })),

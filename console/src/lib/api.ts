@@ -49,6 +49,9 @@ export function changesWaitFor(session: Promise<unknown>): void {
 /** The server did not end the session. */
 export const STILL_LOGGED_IN = 'still_logged_in';
 
+/** An object has more messages than the user has agreed to lose. */
+export const MORE_MESSAGES = 'more_messages';
+
 /** The server has cut a body that was asked for whole. */
 export const BODY_CUT = 'body_cut';
 

@@ -7,7 +7,7 @@ import type {
   RabbitNode as Node,
 } from './answers';
 import { printableName } from './printable';
-import { t } from './words.svelte';
+import { t, translated } from './words.svelte';
 
 export type { Connection, Destination, Member, Node };
 export type {
@@ -93,3 +93,7 @@ export const PAGES: Record<Kind, string> = {
 export function pageOf({ kind, vhost, name }: Pick<Destination, 'kind' | 'vhost' | 'name'>): string[] {
   return [PAGES[kind], vhost, kind === 'exchange' ? exchangeName(name) : name];
 }
+
+/** The type of one object in a file of definitions. The server names its list, with an English plural. */
+export const categoryName = (category: string): string =>
+  translated(category.replaceAll('_', ' ')).replace(/ies$/, 'y').replace(/s$/, '');

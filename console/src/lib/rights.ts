@@ -5,6 +5,7 @@ import { get, path } from './api';
 import { live } from './live.svelte';
 import type { Permission, Vhost } from './objects';
 import { session } from './session.svelte';
+import { t, type Word } from './words.svelte';
 
 type Right = 'configure' | 'write' | 'read';
 
@@ -34,3 +35,17 @@ export function rightIn(right: Right): (vhost: string) => boolean {
   const vhosts = live(async (signal) => (session.isAdministrator ? [] : ownVhosts(signal, right)));
   return (vhost) => session.isAdministrator || (vhosts.data ?? []).some(({ name }) => name === vhost);
 }
+
+/** Whether the user may move and retry messages in one of these virtual hosts. They pass the default exchange. */
+export function movesIn(vhosts: () => string[]): (vhost: string) => boolean {
+  const allowed = live(async (signal) => {
+    const asked = session.isAdministrator ? [] : [...new Set(vhosts())];
+    const url = (vhost: string) => `/troika/rights${path(vhost, 'amq.default')}?kind=exchange`;
+    const rows = await Promise.all(asked.map((vhost) => get<RightsRow>(url(vhost), signal)));
+    return asked.filter((_, at) => rows[at]?.write);
+  });
+  return (vhost) => session.isAdministrator || (allowed.data ?? []).includes(vhost);
+}
+
+/** The text for an empty list from which the server leaves out what the user may not see. */
+export const noneOf = (word: Word): string => t(session.isAdministrator ? word : 'none.visible');

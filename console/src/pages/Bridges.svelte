@@ -5,6 +5,7 @@
   import { count, rate } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
+  import { noneOf } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -38,7 +39,7 @@
 {#if rows.data}
   <div class="tools"><NameFilter /></div>
   {#if rows.data.items.length === 0}
-    <p class="empty">{rows.data.total_count === 0 ? t('bridges.empty') : t('filter.empty')}</p>
+    <p class="empty">{rows.data.total_count === 0 ? noneOf('bridges.empty') : t('filter.empty')}</p>
   {:else}
     <div class="scroll" {@attach scrollsByKeys}>
       <table>

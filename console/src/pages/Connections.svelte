@@ -7,6 +7,7 @@
   import { clientName, type Connection, protocolName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
   import Icon from '../parts/Icon.svelte';
@@ -19,6 +20,7 @@
 
   const list = new Listing('-connected_at', 'client');
   const rows = live((signal) => get<Page<Connection>>(`/connections?${list.parameters()}`, signal));
+  const none = $derived(session.isMonitoring ? 'connections.empty' : 'connections.empty.own');
 </script>
 
 <Title title={t('page.connections')} />
@@ -27,7 +29,7 @@
 <Failure error={rows.error} />
 {#if rows.data}
   {#if rows.data.items.length === 0}
-    <p class="empty">{rows.data.total_count === 0 ? t('connections.empty') : t('filter.empty')}</p>
+    <p class="empty">{rows.data.total_count === 0 ? t(none) : t('filter.empty')}</p>
   {:else}
     <div class="scroll" {@attach scrollsByKeys}>
       <table>

@@ -12,7 +12,7 @@
     type StoredMessage,
     type TransferOrder,
   } from '../lib/messages';
-  import { rightIn } from '../lib/rights';
+  import { movesIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
@@ -31,9 +31,9 @@
 
   const hasVhosts = $derived(rows.data?.some(({ vhost }) => vhost !== '/'));
 
-  let looked = $state.raw<({ key: string } & FoundMessages) | undefined>();
+  let looked = $state.raw<({ key: string; source: Source } & FoundMessages) | undefined>();
   let order = $state.raw<TransferOrder | undefined>();
-  const mayWrite = rightIn('write');
+  const mayMove = movesIn(() => rows.data?.map(({ vhost }) => vhost) ?? []);
   const looking = new Action();
 
   /** Those of RocketMQ are in a topic of their own. */
@@ -43,7 +43,8 @@
 
   function lookFurther(row: DeadLetterCount, shown: StoredMessage[]) {
     return looking.run(async () => {
-      looked = { key: keyOf(row), ...(await peekMessages(sourceOf(row), PAGE, undefined, shown)) };
+      const source = sourceOf(row);
+      looked = { key: keyOf(row), source, ...(await peekMessages(source, PAGE, undefined, shown)) };
     });
   }
 
@@ -52,9 +53,17 @@
     else lookFurther(row, []);
   }
 
+  /** An open list stays open, and as long as it was. */
   function reload() {
-    looked = undefined;
-    return rows.reload();
+    const before = looked;
+    rows.reload();
+    if (!before) return;
+    looking.run(async () => {
+      let found: FoundMessages = { messages: [], isComplete: false };
+      while (!found.isComplete && found.messages.length < before.messages.length)
+        found = await peekMessages(before.source, PAGE, undefined, found.messages);
+      if (looked === before) looked = found.messages.length > 0 ? { ...before, ...found } : undefined;
+    });
   }
 </script>
 
@@ -104,7 +113,7 @@
               <button class="quiet" aria-expanded={looked?.key === keyOf(row)} onclick={() => toggle(row)}>
                 {t('look')}
               </button>
-              {#if mayWrite(row.vhost)}<button
+              {#if mayMove(row.vhost)}<button
                   class="quiet"
                   onclick={() => (order = { ...sourceOf(row), verb: 'retry' })}
                 >

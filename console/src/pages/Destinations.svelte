@@ -6,7 +6,7 @@
   import { Listing, type Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
   import { type Destination, type Kind, pageOf, typeOf } from '../lib/objects';
-  import { ownVhosts } from '../lib/rights';
+  import { noneOf, ownVhosts } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -74,7 +74,7 @@
 {#if rows.data}
   {#if rows.data.items.length === 0}
     <p class="empty">
-      {rows.data.total_count === 0 ? t('destinations.empty') : t('filter.empty')}
+      {rows.data.total_count === 0 ? noneOf('destinations.empty') : t('filter.empty')}
     </p>
   {:else}
     <div class="scroll" style:--name-width="16rem" {@attach scrollsByKeys}>

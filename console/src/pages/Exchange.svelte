@@ -63,7 +63,9 @@
       </a>{/if}
     {#if may('write')}<button onclick={() => (dialog = 'publish')}>{t('publish')}</button>{/if}
     {#if !isBuiltIn && may('configure')}
-      <button class="danger" onclick={() => (dialog = 'delete')}>{t('delete')}</button>
+      <button class="danger" onclick={() => (dialog = 'delete')} disabled={!exchange.data || !outgoing.data}>
+        {t('delete')}
+      </button>
     {/if}
   {/snippet}
 </Title>

@@ -18,7 +18,7 @@
     type TransferOrder,
   } from '../lib/messages';
   import type { Destination } from '../lib/objects';
-  import { ownVhosts } from '../lib/rights';
+  import { noneOf, ownVhosts } from '../lib/rights';
   import { change, route } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
@@ -33,7 +33,7 @@
   const LIMIT = 50;
   const SUGGESTED_MAX = 20;
   const isExplaining = $derived(route.query.get('view') === 'explain');
-  const isScheduled = $derived(route.query.get('view') === 'scheduled');
+  const isScheduled = $derived(session.isAdministrator && route.query.get('view') === 'scheduled');
   const isTimeline = $derived(route.query.get('view') === 'timeline');
   const isFinding = $derived(!isExplaining && !isScheduled && !isTimeline);
 
@@ -171,12 +171,11 @@
   <button aria-pressed={isExplaining} onclick={() => change({ view: 'explain' })}>
     {t('messages.explain')}
   </button>
-  {#if session.isAdministrator}<button
-      aria-pressed={isScheduled}
-      onclick={() => change({ view: 'scheduled' })}
-    >
+  {#if session.isAdministrator}
+    <button aria-pressed={isScheduled} onclick={() => change({ view: 'scheduled' })}>
       {t('scheduled')}
-    </button>{/if}
+    </button>
+  {/if}
 </div>
 
 {#if isExplaining}
@@ -227,7 +226,12 @@
         </label>
         <label>
           <span>{t('messages.offset')}</span>
-          <input bind:value={asked.offset} inputmode="numeric" pattern="[0-9]*" />
+          <input
+            bind:value={asked.offset}
+            inputmode="numeric"
+            {@attach (input) =>
+              input.setCustomValidity(/\D/.test(asked.offset) ? t('messages.offset.rule') : '')}
+          />
         </label>
         <label>
           <span>{t('messages.order')}</span>
@@ -263,7 +267,7 @@
   {#if searching.isRunning}<p role="status">{t('messages.searching')}</p>{/if}
   {#if found}
     {#if found.messages.length === 0}
-      <p class="empty">{t('messages.none')}</p>
+      <p class="empty">{source ? t('messages.none') : noneOf('messages.none')}</p>
     {:else}
       <!-- Another queue has rows with the same ids, which must not inherit a selection. -->
       {#key `${source?.vhost}\n${source?.queue}`}

@@ -5,7 +5,7 @@
   import { bytes, count, duration, exactTime } from '../lib/format';
   import { Listing, type Page } from '../lib/listing';
   import { polled } from '../lib/live.svelte';
-  import { rightIn } from '../lib/rights';
+  import { noneOf, rightIn } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -69,7 +69,7 @@
 
 <Failure error={found.error} />
 {#if page?.items.length === 0}
-  <p class="empty">{page.total_count === 0 ? t(`mqtt.${view}.none`) : t('filter.empty')}</p>
+  <p class="empty">{page.total_count === 0 ? noneOf(`mqtt.${view}.none`) : t('filter.empty')}</p>
 {:else if page}
   <div class="scroll" {@attach scrollsByKeys}>
     <table>

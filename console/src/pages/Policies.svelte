@@ -3,7 +3,7 @@
   import { get, path, request } from '../lib/api';
   import { live } from '../lib/live.svelte';
   import type { Policy } from '../lib/objects';
-  import { ownVhosts } from '../lib/rights';
+  import { noneOf, ownVhosts } from '../lib/rights';
   import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
@@ -33,7 +33,7 @@
 
 {#snippet table(policies: Policy[], isOperator: boolean, mayChange: boolean)}
   {#if policies.length === 0}
-    <p class="none">{t('policies.none')}</p>
+    <p class="none">{noneOf('policies.none')}</p>
   {:else}
     <div class="scroll" {@attach scrollsByKeys}>
       <table>

@@ -1,11 +1,12 @@
 <!-- One queue: what flows, who reads it, where its messages come from, which settings hold. -->
 <script lang="ts">
   import type { RabbitQueueDetails, ShownStream } from '../lib/answers';
-  import { get, path, request } from '../lib/api';
+  import { get, path } from '../lib/api';
   import { age, count, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf, Watched } from '../lib/history';
   import type { Page } from '../lib/listing';
   import { live } from '../lib/live.svelte';
+  import { countMessages } from '../lib/messages';
   import { type Binding, type Destination, kindOfQueue, subscriptionOf, typeOf } from '../lib/objects';
   import { rightsFor } from '../lib/rights';
   import { go, to } from '../lib/route.svelte';
@@ -13,7 +14,7 @@
   import Bind from '../parts/Bind.svelte';
   import BindingMap from '../parts/BindingMap.svelte';
   import Chart from '../parts/Chart.svelte';
-  import Confirm from '../parts/Confirm.svelte';
+  import ConfirmDeletion from '../parts/ConfirmDeletion.svelte';
   import Consumers from '../parts/Consumers.svelte';
   import Copy from '../parts/Copy.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -64,6 +65,15 @@
     isStream ? get<ShownStream>(`/troika/streams${path(vhost, name)}`, signal) : undefined,
   );
   const held = $derived(t(isStream ? 'retained' : 'ready'));
+
+  async function countAll() {
+    const isCountable = may('read') && queue.data && !isStream;
+    return (
+      await (isCountable
+        ? countMessages({ vhost, queue: name, selection: {} })
+        : get<RabbitQueueDetails>(url))
+    ).messages;
+  }
 
   /** Those of the consumers, if each has one. */
   const selectors = $derived.by(() => {
@@ -127,8 +137,8 @@
         isPaused={paused.data}
         ondone={() => paused.reload()}
       />{/if}
-    {#if may('read')}
-      {#if may('write') || mayByName('write')}<button onclick={() => (dialog = 'move')}>
+    {#if may('read') && !isStream}
+      {#if mayByName('write')}<button onclick={() => (dialog = 'move')}>
           {t('move')}
         </button>{/if}
       <button onclick={() => (dialog = 'purge')}>{t('purge')}</button>
@@ -232,14 +242,14 @@
 {:else if dialog === 'bind'}
   <Bind {vhost} end={{ destination: name, kind: 'q' }} onclose={close} ondone={() => bindings.reload()} />
 {:else if dialog === 'delete'}
-  <Confirm
+  <ConfirmDeletion
     {vhost}
     title={t('queue.delete.title')}
-    loss={t('queue.delete.loss', { count: queue.data?.messages ?? 0 })}
     {name}
-    verb={t('delete')}
-    done={t('deleted', { name })}
-    run={() => request('DELETE', url)}
+    {url}
+    loss={(count) => t('queue.delete.loss', { count })}
+    count={countAll}
+    hasIfEmpty={queue.data?.type === 'classic'}
     ondone={() => go(['queues'])}
     onclose={close}
   />

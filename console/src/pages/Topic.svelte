@@ -1,7 +1,7 @@
 <!-- One topic of RocketMQ or JMS: its queues and how far each group has read, or its subscribers. -->
 <script lang="ts">
   import type { RatedTopic } from '../lib/answers';
-  import { get, path, request } from '../lib/api';
+  import { get, path } from '../lib/api';
   import { bytes, count, duration, rate } from '../lib/format';
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
@@ -11,7 +11,7 @@
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
   import ChangeTopic from '../parts/ChangeTopic.svelte';
-  import Confirm from '../parts/Confirm.svelte';
+  import ConfirmDeletion from '../parts/ConfirmDeletion.svelte';
   import Failure from '../parts/Failure.svelte';
   import FlowCharts from '../parts/FlowCharts.svelte';
   import JmsTopic from '../parts/JmsTopic.svelte';
@@ -174,14 +174,13 @@
 {:else if dialog === 'change' && topic.data}
   <ChangeTopic {vhost} {name} shown={topic.data} onclose={close} ondone={() => topic.reload()} />
 {:else if dialog === 'delete'}
-  <Confirm
+  <ConfirmDeletion
     {vhost}
     title={t('topic.delete.title')}
-    loss={t('topic.delete.loss', { count: topic.data?.topic.messages ?? 0 })}
     {name}
-    verb={t('delete')}
-    done={t('deleted', { name })}
-    run={() => request('DELETE', url)}
+    {url}
+    loss={(count) => t('topic.delete.loss', { count })}
+    count={async () => (await get<RatedTopic>(url)).topic.messages}
     ondone={() => go(['queues'], { kind: 'topic' })}
     onclose={close}
   />

@@ -3,7 +3,7 @@
   import type { FlowGraph, FlowNode } from '../lib/answers';
   import { get, path } from '../lib/api';
   import { live } from '../lib/live.svelte';
-  import { ownVhosts } from '../lib/rights';
+  import { noneOf, ownVhosts } from '../lib/rights';
   import { change, route, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Failure from '../parts/Failure.svelte';
@@ -87,7 +87,7 @@
 
 <Failure error={graph.error ?? vhosts.error} />
 {#if graph.data?.nodes.length === 0 || vhosts.data?.length === 0}
-  <p class="empty">{t(name ? 'filter.empty' : focus ? 'topology.gone' : 'destinations.empty')}</p>
+  <p class="empty">{name ? t('filter.empty') : focus ? t('topology.gone') : noneOf('destinations.empty')}</p>
 {:else if !graph.data && !graph.error && !vhosts.error}
   <Loading />
 {:else if graph.data}

@@ -1,12 +1,12 @@
 <!-- One virtual host: who may enter, and its limits. -->
 <script lang="ts">
-  import { get, path, request } from '../lib/api';
+  import { get, path } from '../lib/api';
   import { count } from '../lib/format';
   import { live } from '../lib/live.svelte';
   import type { Permission, UserRow, Vhost } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
-  import Confirm from '../parts/Confirm.svelte';
+  import ConfirmDeletion from '../parts/ConfirmDeletion.svelte';
   import EditVhost from '../parts/EditVhost.svelte';
   import Failure from '../parts/Failure.svelte';
   import Limits from '../parts/Limits.svelte';
@@ -74,15 +74,13 @@
 {#if dialog === 'change' && vhost.data}
   <EditVhost vhost={vhost.data} onclose={close} ondone={() => vhost.reload()} />
 {:else if dialog === 'delete'}
-  <Confirm
+  <ConfirmDeletion
     title={t('vhost.delete.title')}
-    loss="{t('vhost.delete.loss', { count: vhost.data?.messages ?? 0 })} {users
-      ? t('home.loss', { users })
-      : ''}"
     {name}
-    verb={t('delete')}
-    done={t('deleted', { name })}
-    run={() => request('DELETE', url)}
+    {url}
+    loss={(count) => t('vhost.delete.loss', { count })}
+    note={users ? t('home.loss', { users }) : ''}
+    count={async () => (await get<Vhost>(url)).messages}
     ondone={() => go(['users'])}
     onclose={close}
   />

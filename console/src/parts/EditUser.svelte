@@ -20,7 +20,7 @@
   const user = shown;
   const TAGS = ['administrator', 'monitoring', 'policymaker', 'management'] as const;
   /** In a login over HTTP, the first colon ends the name. */
-  const NAME = String.raw`(?!\s)[^:]*[^:\s]`;
+  const NAME = /^(?!\s)[^:]*[^:\s]$/;
   const action = new Action();
   let name = $state(user?.name ?? '');
   let password = $state('');
@@ -56,7 +56,7 @@
         <input
           bind:value={name}
           required
-          pattern={NAME}
+          {@attach (input) => input.setCustomValidity(NAME.test(name) ? '' : t('user.name.about'))}
           title={t('user.name.about')}
           autocomplete="off"
           spellcheck="false"

@@ -3,6 +3,7 @@
   import {
     BODY_CUT,
     DOTS_AS_NAME,
+    MORE_MESSAGES,
     type RequestError,
     RESULT_UNKNOWN,
     SIGN_ON_REFUSED,
@@ -15,7 +16,7 @@
   import { t, translated, type Word } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
-  const { error }: { error: RequestError | undefined } = $props();
+  const { error, onclose }: { error: RequestError | undefined; onclose?: () => void } = $props();
 
   const WORDS: Record<string, Word> = {
     [UNREACHABLE]: 'error.unreachable',
@@ -31,6 +32,7 @@
     not_found: 'error.no_object',
     [UNAVAILABLE]: 'error.unavailable',
     [STILL_LOGGED_IN]: 'error.still_logged_in',
+    [MORE_MESSAGES]: 'error.more_messages',
     [BODY_CUT]: 'error.body_cut',
     [DOTS_AS_NAME]: 'error.dots_as_name',
   };
@@ -52,6 +54,7 @@
         <a href={to(['cluster'])}>{t('cluster.see')}</a>
       {/if}
     </span>
+    {#if onclose}<button onclick={onclose}>{t('close')}</button>{/if}
   </p>
 {/if}
 
@@ -69,6 +72,9 @@
     flex: none;
     margin-top: 0.15em;
     color: var(--bad);
+  }
+  button {
+    margin-left: auto;
   }
   a {
     color: var(--ink);

@@ -7,6 +7,7 @@
 
 <script lang="ts">
   import { count } from '../lib/format';
+  import { categoryName } from '../lib/objects';
   import { scrollsByKeys } from '../lib/scrolling';
   import { session } from '../lib/session.svelte';
   import { t, translated } from '../lib/words.svelte';
@@ -53,7 +54,7 @@
               <span class="name">{name || '–'}</span>
               {#if reason}<small class="name">{translated(reason)}</small>{/if}
             </th>
-            <td>{translated(category.replaceAll('_', ' '))}</td>
+            <td>{categoryName(category)}</td>
             <td class="name">{vhost ?? '–'}</td>
             <td class={outcome}>
               {#if reason}<Icon name="warning" />{/if}

@@ -6,7 +6,7 @@
   import { jmsDestination, rocketmqValues, sendAgain, type StoredMessage, wholeBody } from '../lib/messages';
   import { notify } from '../lib/notices.svelte';
   import { exchangeName } from '../lib/objects';
-  import { rightIn } from '../lib/rights';
+  import { movesIn, rightIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
@@ -28,6 +28,7 @@
   }
   const { message, vhost, queue, onretry, url }: Props = $props();
   const mayWrite = rightIn('write');
+  const mayMove = movesIn(() => (onretry ? [vhost] : []));
   const body = $derived(bytesOf(message.payload, message.payload_encoding));
   let chosen = $state<BodyForm | undefined>();
   const forms = $derived(formsOf(body));
@@ -196,9 +197,9 @@
     >
       {t('download')}
     </button>
-    {#if onretry && mayWrite(vhost)}
+    {#if onretry && mayMove(vhost)}
       <button type="button" class="quiet" onclick={onretry}>{t('message.resend')}</button>
-    {:else if isInQueue && mayWrite(vhost)}
+    {:else if !onretry && isInQueue && mayWrite(vhost)}
       <button type="button" class="quiet" onclick={() => (isResending = true)}>
         {t('message.resend')}
       </button>

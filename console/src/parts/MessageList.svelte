@@ -4,7 +4,7 @@
   import { bytes, count } from '../lib/format';
   import { asDeadLetter, type StoredMessage, type TransferOrder } from '../lib/messages';
   import { withVhost } from '../lib/objects';
-  import { rightIn } from '../lib/rights';
+  import { movesIn } from '../lib/rights';
   import { to } from '../lib/route.svelte';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t } from '../lib/words.svelte';
@@ -26,7 +26,6 @@
     hasPlaces?: boolean;
   }
   const { messages, vhost, queue, ontransfer, onopen, hasPlaces = false }: Props = $props();
-  const mayWrite = rightIn('write');
   const BEGINNING = 160;
   /** Then the columns have RocketMQ's words. */
   const isRocketmq = $derived(messages.length > 0 && messages.every(({ rocketmq }) => rocketmq));
@@ -39,9 +38,17 @@
   /** The ids of messages in topics have a dot. These cannot be removed. */
   const isTopic = $derived(messages.some(({ id }) => id.includes('.')));
   const canChoose = $derived(ontransfer && queue !== undefined && (!isTopic || messages.every(isDead)));
+  const mayMove = movesIn(() => (canChoose ? [vhost] : []));
+  let chooseAll = $state<HTMLElement>();
+
+  function transfer(order: TransferOrder) {
+    // The pressed button leaves with its messages, so the dialog gives the focus back to this box.
+    chooseAll?.focus({ preventScroll: true });
+    ontransfer?.(order);
+  }
 
   function transferChosen(verb: TransferOrder['verb']) {
-    ontransfer?.({ verb, vhost, queue: queue ?? '', selection: { rows: chosen.map(({ id }) => id) } });
+    transfer({ verb, vhost, queue: queue ?? '', selection: { rows: chosen.map(({ id }) => id) } });
   }
 
   function toggle(key: string) {
@@ -74,6 +81,7 @@
     <label class="check">
       <input
         type="checkbox"
+        bind:this={chooseAll}
         checked={chosen.length === messages.length}
         onchange={(event) => (ticked = event.currentTarget.checked ? messages.map(({ id }) => id) : [])}
       />
@@ -81,7 +89,7 @@
     </label>
     {#if chosen.length > 0}
       {t('messages.chosen', { count: chosen.length })}
-      {#if mayWrite(vhost)}<button onclick={() => transferChosen(verb)}>{t(verb)}</button>{/if}
+      {#if mayMove(vhost)}<button onclick={() => transferChosen(verb)}>{t(verb)}</button>{/if}
       {#if !isTopic}<button onclick={() => transferChosen('delete')}>{t('delete')}</button>{/if}
     {/if}
   </div>
@@ -145,7 +153,7 @@
                 {message}
                 queue={message.queue ?? message.topic ?? queue}
                 vhost={message.vhost ?? vhost}
-                onretry={letter && ontransfer && (() => ontransfer({ ...letter, verb: 'retry' }))}
+                onretry={letter && ontransfer && (() => transfer({ ...letter, verb: 'retry' }))}
               />
             </td>
           </tr>

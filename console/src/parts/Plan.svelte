@@ -3,6 +3,7 @@
   import type { DefinitionsPlan, PlanStep } from '../lib/answers';
   import { Action } from '../lib/action.svelte';
   import { request, RequestError } from '../lib/api';
+  import { categoryName } from '../lib/objects';
   import { scrollsByKeys } from '../lib/scrolling';
   import { t, translated } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
@@ -110,7 +111,7 @@
               <th scope="row">
                 <span class="name">{step.name || '–'}</span>
                 <small class="name">
-                  {[translated(step.category.replaceAll('_', ' ')), step.vhost].filter(Boolean).join(' · ')}
+                  {[categoryName(step.category), step.vhost].filter(Boolean).join(' · ')}
                 </small>
               </th>
               <td style:--name-width="40rem">

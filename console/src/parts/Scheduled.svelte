@@ -82,8 +82,12 @@
       </tbody>
     </table>
   </div>
-  {#if !found.data.complete && !only}
-    <p class="none">{t('scheduled.more', { count: found.data.examined })}</p>
+  {#if !found.data.complete}
+    <p class="none">
+      {only
+        ? t('scheduled.first', { count: found.data.messages.length })
+        : t('scheduled.more', { count: found.data.examined })}
+    </p>
   {/if}
 {/if}
 

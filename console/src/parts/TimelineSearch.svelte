@@ -4,6 +4,7 @@
 
   import { Action } from '../lib/action.svelte';
   import type { FoundTimelines } from '../lib/answers';
+  import { noneOf } from '../lib/rights';
   import { go, route } from '../lib/route.svelte';
   import { findTimelines, gapText, type TimelineQuery } from '../lib/timelines';
   import { t } from '../lib/words.svelte';
@@ -58,7 +59,7 @@
     <Timeline {timeline} />
   {:else}
     <div class="empty">
-      <p>{t('timeline.none')}</p>
+      <p>{noneOf('timeline.none')}</p>
       {#each found.gaps as gap, at (at)}<p>{gapText(gap)}</p>{/each}
     </div>
   {/each}

@@ -28,6 +28,7 @@ export const en = {
   download: 'Download',
   look: 'View',
   filter: 'Filter by name',
+  'none.visible': 'Nothing was found that your user may see.',
   'filter.empty': 'No names match.',
   pages: 'Pages',
   pager: '{first}–{last} of {all}',
@@ -109,6 +110,8 @@ export const en = {
   'error.unavailable': 'The server cannot do this right now.',
   'error.refused': 'The server refused the request.',
   'error.still_logged_in': 'You are still logged in: the server has not confirmed the logout. Try again.',
+  'error.more_messages':
+    'More messages have arrived, so nothing was deleted. If you confirm again, all are lost, also later ones.',
   'error.body_cut': 'This body is too large for a download now. Use “troika queue peek --body-bytes”.',
   'error.dots_as_name': 'A browser cannot address the name “.” or “..”. Use the command line.',
 
@@ -456,6 +459,11 @@ export const en = {
   purge: 'Purge',
   'purge.all': 'Purge everything at once, also later messages and those that wait for a delay or a retry',
   'purge.done': '{name} was purged',
+  'delete.uncounted': 'Everything in it will be lost. The number of its messages is not known.',
+  'deleted.with': [
+    '{name} was deleted, with one message at the last count',
+    '{name} was deleted, with {count} messages at the last count',
+  ],
   'queue.delete.title': 'Delete this queue?',
   'queue.delete.loss': [
     'The queue will be lost with its bindings and all its messages: one at the moment.',
@@ -560,7 +568,8 @@ export const en = {
   'group.reset.first': 'the oldest stored message',
   'group.reset.next': 'new messages only: skip the backlog',
   'group.reset.at': 'Time',
-  'group.reset.about': 'Messages after this point are delivered again, including those already processed.',
+  'group.reset.about':
+    'Messages after this point are delivered again, including those already processed. Unread ones before it are skipped.',
   'group.reset.done': 'The offsets were reset',
   'group.delete.title': 'Delete this group?',
   'group.delete.loss': 'Its offsets will be lost. A new group with this name starts over.',
@@ -580,6 +589,7 @@ export const en = {
   'messages.everywhere': 'All queues and topics',
   'messages.partition': 'Queue of the topic',
   'messages.offset': 'From offset',
+  'messages.offset.rule': 'An offset is a whole number, 0 or more.',
   'messages.order': 'Order',
   'messages.order.newest': 'Newest first',
   'messages.order.oldest': 'Oldest first',
@@ -746,6 +756,7 @@ export const en = {
   'scheduled.about': 'Scheduled and delayed messages of all protocols. They are in no queue yet.',
   'scheduled.only': 'Only those for {name} are shown.',
   'scheduled.none': 'There are no scheduled messages.',
+  'scheduled.first': 'Only the first {count} are shown.',
   'scheduled.due': 'Due',
   'scheduled.to': 'Sent to',
   'scheduled.repeats': 'Repeats',
@@ -857,6 +868,7 @@ export const en = {
   connection: 'Connection',
   connections: 'Connections',
   'connections.empty': 'No client is connected.',
+  'connections.empty.own': 'No client is connected as your user. You may not see those of others.',
   'connection.close': 'Close connection',
   'connection.close.loss':
     'The client loses its connection. Its unacknowledged messages return to their queues.',

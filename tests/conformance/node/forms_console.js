@@ -136,6 +136,7 @@ async function an_import_shows_what_it_overwrites() {
   await page.getByLabel('Import a file').setInputFiles({ name: 'old.json', mimeType: 'application/json', buffer });
   await page.getByRole('note').filter({ hasText: 'changes your own password' }).waitFor();
   await row('guest').getByText('tags: ["administrator"] → ["administrator","old"]').waitFor();
+  await row('guest').getByRole('cell', { name: 'user', exact: true }).waitFor();
 }
 
 async function names_can_be_seen_and_used() {
@@ -143,7 +144,8 @@ async function names_can_be_seen_and_used() {
   await button('New user').click();
   for (const [name, isValid] of Object.entries({ 'a:b': false, ' ': false, 'a ': false, 'a b': true, a: true })) {
     await nameField().fill(name);
-    assert.equal(await nameField().evaluate((input) => input.checkValidity()), isValid, name);
+    const rule = isValid ? '' : 'A user name has no colon, and no space at its ends.';
+    assert.equal(await nameField().evaluate((input) => input.validationMessage), rule, name);
   }
   await button('Cancel').click();
   await page.locator('button:focus', { hasText: 'New user' }).waitFor();
@@ -210,6 +212,10 @@ async function a_reader_is_offered_only_what_works() {
   }
   await open('cluster');
   await page.getByText('lacks the tag').waitFor();
+  await open('connections');
+  await page.getByText('No client is connected as your user').waitFor();
+  await open('mqtt');
+  await page.getByText('that your user may see').waitFor();
   await open('dead-letters');
   await page.getByText('in the queues that you may read').waitFor();
   await open('queues/%2F/orders');

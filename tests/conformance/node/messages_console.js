@@ -94,13 +94,16 @@ async function select_dead_letters_on_two_pages() {
   for (const number of [0, 2, 7, 8, 27]) {
     assert.equal((await channel.get(work, { noAck: true })).content.toString(), `message ${number}`);
   }
-  await press('View', rowOf('/'));
+  await page.getByRole('group', { name: '5 selected' }).waitFor({ state: 'detached' });
   await tick(1);
   await press('Delete', page.getByRole('group', { name: '1 selected' }));
   await press('Delete', dialog());
   await says('Done: one message');
   assert.deepEqual([await length(work), await length(dead)], [0, 39]);
+  await page.getByRole('group', { name: '1 selected' }).waitFor({ state: 'detached' });
   await closeDialog();
+  assert.equal(await page.getByRole('checkbox', { name: 'Select', exact: true }).count(), 39);
+  await page.locator('[role=group] input:focus').waitFor();
 }
 
 async function purge_only_the_counted_messages() {
@@ -195,6 +198,21 @@ async function download_a_long_body_and_send_a_true_copy() {
   assert.ok(copy.content.equals(body));
 }
 
+async function delete_a_queue_only_after_a_warning_of_later_messages() {
+  await page.goto(`${address}/#/queues/%2F/${dead}`);
+  await page.getByRole('heading', { name: 'Bindings' }).waitFor();
+  await press('Delete');
+  await says('2 at the moment');
+  await send(dead, 12);
+  await dialog().getByRole('textbox').fill(dead);
+  await press('Delete', dialog());
+  await says('More messages have arrived');
+  await says('14 at the moment');
+  assert.equal(await length(dead), 14);
+  await press('Delete', dialog());
+  await page.getByText('was deleted, with 14 messages').waitFor();
+}
+
 async function a_name_of_dots_meets_no_other_object() {
   await page.goto(`${address}/#/queues/%2F/..`);
   await page.getByText('A browser cannot address').first().waitFor();
@@ -215,6 +233,8 @@ async function stay_logged_in_if_the_logout_fails() {
   await page.route('**/troika/session', (route) => route.abort(), { times: 1 });
   await press('Log out');
   await page.getByText('You are still logged in').waitFor();
+  await press('Close', page.getByRole('alert').filter({ hasText: 'You are still logged in' }));
+  await page.getByText('You are still logged in').waitFor({ state: 'detached' });
   await press('Log out');
   await page.getByRole('button', { name: 'Log in' }).waitFor();
   await browser.close();
@@ -229,6 +249,7 @@ run(
   typed_values_are_text_unless_they_have_a_type,
   see_the_digits_of_json,
   download_a_long_body_and_send_a_true_copy,
+  delete_a_queue_only_after_a_warning_of_later_messages,
   a_name_of_dots_meets_no_other_object,
   close_a_connection_with_a_chinese_reason,
   stay_logged_in_if_the_logout_fails,
