@@ -6,6 +6,7 @@ use api::affiliation::DroppedData;
 use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, MemberRowKind};
 use api::json::to_json;
 use clap::Subcommand;
+use config::NodeAddress;
 use terminal::say::{complain, say};
 use terminal::table::{row, table_below};
 
@@ -92,7 +93,7 @@ pub fn cluster(verb: ClusterVerb, server: &ServerOptions) -> Result<(), CommandF
     let mut lead_change = Vec::new();
     if let ClusterCommand::Lead { member } = &command
         && let Ok(status) = server.ask(&ClusterStatus::question())
-        && status.result.leader.as_ref() != Some(member)
+        && status.result.leader != member.parse().ok().map(|it: NodeAddress| it.to_string())
     {
         lead_change = status.result.outlook.lead_change;
     }
