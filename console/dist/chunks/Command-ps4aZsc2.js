@@ -1,1 +1,0 @@
-import{C as e,Cn as t,Gn as n,In as r,Jn as i,Kn as a,Pn as o,Rn as s,bn as c,xn as l,zn as u}from"../console.js";var d=t(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(t,f){a(f,!0);var p=d(),m=r(p),h=s(m,!0),g=u(m,2);e(g,{get text(){return f.text}}),i(p),o(e=>c(h,e),[()=>f.text.trimEnd()]),l(t,p),n()}export{f as t};

@@ -1,0 +1,1 @@
+import{Bn as e,Dn as t,Hn as n,Qn as r,Rn as i,T as a,Tn as o,Un as s,Xn as c,Yn as l,wn as u}from"../console.js";var d=t(`<div class="svelte-15pqsjv"><pre class="name svelte-15pqsjv"> </pre> <!></div>`);function f(t,f){c(f,!0);var p=d(),m=e(p),h=n(m,!0),g=s(m,2);a(g,{get text(){return f.text}}),r(p),i(e=>u(h,e),[()=>f.text.trimEnd()]),o(t,p),l()}export{f as t};

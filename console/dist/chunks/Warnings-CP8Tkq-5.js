@@ -1,0 +1,1 @@
+import{At as e,Dn as t,En as n,Hn as r,Pn as i,Rn as a,Tn as o,Vn as s,Xn as c,Yn as l,vn as u,wn as d,yn as f}from"../console.js";var p=t(`<p class="verdict warning name svelte-1tjssyd" role="note"> </p>`);function m(t,m){c(m,!0);var h=n(),g=s(h);u(g,17,()=>m.warnings,f,(t,n)=>{var s=p(),c=r(s,!0);a(e=>d(c,e),[()=>e(i(n))]),o(t,s)}),o(t,h),l()}export{m as t};

@@ -1,1 +1,0 @@
-import{An as e,Cn as t,Dt as n,Gn as r,Kn as i,Ln as a,Pn as o,Rn as s,Sn as c,bn as l,hn as u,mn as d,xn as f}from"../console.js";var p=t(`<p class="verdict warning name svelte-1tjssyd" role="note"> </p>`);function m(t,m){i(m,!0);var h=c(),g=a(h);d(g,17,()=>m.warnings,u,(t,r)=>{var i=p(),a=s(i,!0);o(e=>l(a,e),[()=>n(e(r))]),f(t,i)}),f(t,h),r()}export{m as t};
