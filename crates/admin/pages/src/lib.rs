@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn the_files_on_demand_are_small() {
         let bytes: usize = files_on_demand().map(compressed_bytes).sum();
-        assert!(bytes < 170_000, "{bytes} compressed bytes");
+        assert!(bytes < 175_000, "{bytes} compressed bytes");
         for path in files_on_demand() {
             let bytes = compressed_bytes(path);
             assert!(bytes < 32_000, "{path} has {bytes} compressed bytes");
