@@ -57,6 +57,13 @@ function chooseFile(label, objects) {
   return field(label).setInputFiles({ name: 'definitions.json', mimeType: 'application/json', buffer });
 }
 
+/** The channel's queue ends with it. A page that still showed the queue could ask for it, and log an error. */
+async function leaveAndClose(channel) {
+  await page.goto(at('policies'));
+  await page.getByRole('heading', { name: 'Policies', exact: true }).first().waitFor();
+  await channel.close();
+}
+
 function check() {
   assert.deepEqual(errors, []);
 }
@@ -805,7 +812,7 @@ async function tail_a_queue_whose_consumer_takes_all() {
   await row.first().getByRole('button').click();
   await page.locator('pre').filter({ hasText: STORED_TEXT }).waitFor();
   await button('Resume').waitFor();
-  await channel.close();
+  await leaveAndClose(channel);
   check();
 }
 
@@ -821,7 +828,7 @@ async function read_escaped_json_in_the_tail() {
   const sending = setInterval(() => channel.sendToQueue(queue, body), 200);
   await page.getByRole('row').filter({ hasText: '{"city": "上海"}' }).first().waitFor();
   clearInterval(sending);
-  await channel.close();
+  await leaveAndClose(channel);
   check();
 }
 
@@ -843,7 +850,7 @@ async function see_dropped_and_looping_messages() {
   await page.locator('.trouble').filter({ hasText: STORED_TEXT }).waitFor();
   clearInterval(failing);
   await channel.deleteExchange(exchange);
-  await channel.close();
+  await leaveAndClose(channel);
   check();
 }
 
