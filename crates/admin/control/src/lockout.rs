@@ -1,7 +1,8 @@
 //! Keeps a user of the HTTP API from removing the last login of an administrator.
 //!
 //! A command on the server's machine needs no login and can undo any change, so it is not checked. Neither is a user
-//! whose tags come from another backend.
+//! whose tags come from another backend. As in RabbitMQ, a request may delete any user. The console does not offer
+//! that for its own.
 
 use broker::topology::{Topology, UserSpec};
 use declarations::rocketmq::acl_decision::is_administrator;

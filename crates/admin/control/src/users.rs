@@ -218,16 +218,17 @@ fn set_user(
     }
     let spec = with_change(spec, change, &rule)?;
     let name = Arc::clone(&spec.name);
-    apply_to_user(handle, TopologyChange::SetUser(spec))?;
-    confine(handle, [&*name].into_iter())
-}
-
-fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {
+    let change = TopologyChange::SetUser(spec);
     lockout::check(handle, |mut draft| {
         // The change itself reports its refusal.
         let Ok(_) = ApplyChanges::apply(&mut draft, vec![(NamespaceId::DEFAULT, change.clone())]);
         Ok(draft)
     })?;
+    apply_to_user(handle, change)?;
+    confine(handle, [&*name].into_iter())
+}
+
+fn apply_to_user(handle: &ControlHandle, change: TopologyChange) -> Result<(), ControlError> {
     after_command(handle, || {
         change_in(handle, NamespaceId::DEFAULT, change).map(drop)
     })
