@@ -3,6 +3,7 @@
   import { printableName } from '../lib/printable';
   import { t } from '../lib/words.svelte';
 
+  // eslint-disable-next-line prefer-const -- A bindable property needs `let`, and all stand in one declaration.
   let { name, isConfirmed = $bindable() }: { name: string; isConfirmed: boolean } = $props();
 </script>
 
